@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// AuditLog is a broker's audit log, honest or not, as tiles and a checkpoint. Hosts ignore the content of the leaves.
+// AuditLog is a broker's audit log for tests, which may have been tampered with. Files holds its Merkle tree as files
+// (tiles), and Head has the tree's size and root hash. The events are dummies, because hosts never read them.
 type AuditLog struct {
 	Files fstest.MapFS
 	Head  statement.LogHead

@@ -24,7 +24,8 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// ScriptedBroker has a broker's TLS and routes, and sends what the test says, as a hostile broker can.
+// ScriptedBroker is a fake broker with the same TLS setup and HTTP routes as a real one. It sends whatever the test
+// tells it to, so it can also play a hostile broker.
 type ScriptedBroker struct {
 	t            *testing.T
 	deployment   *brokertest.Deployment
@@ -32,17 +33,18 @@ type ScriptedBroker struct {
 	server       *httptest.Server
 	mu           sync.Mutex // guards the fields that are not exported below
 	posted       []statement.Opened
-	refuse       map[statement.Kind]int // status to answer a kind with
-	Lines        chan []byte            // lines of the one open stream; nil ends it
+	refuse       map[statement.Kind]int // the HTTP status with which to refuse each kind of signed message
+	Lines        chan []byte            // lines to send on the watch stream; a nil line ends the stream
 	watchQueries []string               // the query string of each watch request
 	hostKey      []statement.Key        // the client's TLS key in each watch request
 	pieces       []recording.Piece
 	refusePiece  func(recording.Header) broker.Kind
 	AuditLog     AuditLog                          // the audit log whose tiles the broker serves
 	Policies     atomic.Pointer[[]statement.Proof] // the policy revisions to serve; nil gives a 404
-	PipeTo       atomic.Pointer[string]            // where key pipes connect to; nil gives a 503
+	PipeTo       atomic.Pointer[string]            // the address to tunnel identity provider key fetches to; nil gives a 503
 
-	// JudgeReport, if it is set, returns the kind of refusal with which a report is answered, or "" to accept it.
+	// JudgeReport optionally decides how the broker answers each report. It returns an error kind to refuse the report,
+	// or "" to accept it.
 	JudgeReport atomic.Pointer[func(statement.Report) broker.Kind]
 }
 
@@ -218,7 +220,8 @@ func (b *ScriptedBroker) SendBeat(m *Machine, index uint64) {
 	b.SendFrame(watch.Frame{Index: Index(index), Beat: statement.TimeOf(m.Clock.Wall())})
 }
 
-// Refuse has the broker answer statements of a kind with an HTTP status: 403, 503, or 0 to take them again.
+// Refuse makes the broker refuse all signed messages of the given kind, with HTTP status 403 or 503. Pass status 0 to
+// accept them again.
 func (b *ScriptedBroker) Refuse(kind statement.Kind, status int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -149,7 +149,8 @@ func (c *Caller) readLine() string {
 	return strings.TrimSpace(line)
 }
 
-// Ask asks a question and returns the answer; no answer at all is a denial, as the C module reads it.
+// Ask makes the process send q to the agent's socket, and returns the answer. Like the PAM module, it treats a missing
+// answer as a denial.
 func (c *Caller) Ask(socket string, q wire.Question) wire.Answer {
 	c.T.Helper()
 	data, err := wire.EncodeQuestion(q)
@@ -175,7 +176,7 @@ func (c *Caller) Ask(socket string, q wire.Question) wire.Answer {
 	return answer
 }
 
-// BeginSession writes on the caller's last connection that a session has begun.
+// BeginSession tells the agent that a session has begun as the given account. It reuses the connection of the last Ask.
 func (c *Caller) BeginSession(as string) { c.Ask("line", &wire.Begun{User: as}) }
 
 // CloseConnection closes the caller's last connection.

@@ -69,7 +69,8 @@ func (s *KeyServer) List(p *brokertest.Provider) {
 // Address is the host and port of the server.
 func (s *KeyServer) Address() string { return s.server.Listener.Addr().String() }
 
-// AddTo lists a provider in a policy with the address of its keys, and makes its group dba eligible for db-admin.
+// AddTo adds identity provider p to a policy, with this server as the URL for fetching p's keys. It also makes p's
+// group "dba" eligible for the role db-admin.
 func (s *KeyServer) AddTo(doc *policy.Document, p *brokertest.Provider) {
 	p.AddTo(doc)
 	issuer := p.Issuer()
@@ -137,7 +138,7 @@ func (m *Machine) StartKeyFetcher() {
 			}
 			calls.Go(func() {
 				defer root.Close()
-				_ = keyfetch.Answer(context.Background(), root) // root may have hung up
+				_ = keyfetch.Answer(context.Background(), root) // ignore errors, because the agent may have disconnected
 			})
 		}
 	})

@@ -187,7 +187,7 @@ func (m *Machine) Reports() []statement.Report {
 	return all
 }
 
-// appendEach appends a report, or those in a batch.
+// appendEach appends report to all. If report is a batch, it appends the individual reports instead.
 func appendEach(all []statement.Report, report statement.Report) []statement.Report {
 	for _, r := range report.Each() {
 		all = append(all, r)

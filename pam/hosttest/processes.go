@@ -52,7 +52,7 @@ func StartProcesses(t *testing.T, cgroup system.Cgroup, many int) {
 	if err := errors.Join(MoveProcess(cgroup, c.Process.Pid), in.Close()); err != nil {
 		t.Fatal(err)
 	}
-	// PIDs lists each process once per cgroup hierarchy.
+	// Multiply by the number of cgroup hierarchies, because cgroup.PIDs lists each process once per hierarchy.
 	wait.For(t, "a crowd", func() bool {
 		pids, err := cgroup.PIDs()
 		return err == nil &&

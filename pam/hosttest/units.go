@@ -20,12 +20,13 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// CgroupUnits runs processes in real cgroups without systemd. It has no timers, so tests end windows through the agent.
+// CgroupUnits is a fake of systemd that gives each grant a real cgroup. It has no timers, so an expired grant ends only
+// when the agent ends it.
 type CgroupUnits struct {
 	T         testing.TB
 	Trees     []system.Hierarchy
 	Group     string
-	Sudoers   string // the sudoers directory; a grant's file must not appear before its unit
+	Sudoers   string // the sudoers directory, for checking that a grant's unit is opened before its rules are written
 	Mu        sync.Mutex
 	Windows   map[broker.Stem]expiry.Window
 	OpenError error // if set, Open returns this error
@@ -39,7 +40,7 @@ func NewCgroupUnits(t testing.TB) *CgroupUnits {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Under `make mutate`, only cgroup v2 is writable, so skip any read-only v1 hierarchy.
+	// Skip read-only hierarchies. During mutation testing (`make mutate`), only cgroup v2 is writable.
 	isReadOnly := func(h system.Hierarchy) bool { return unix.Access(string(h), unix.W_OK) == unix.EROFS }
 	trees = slices.DeleteFunc(trees, isReadOnly)
 	if len(trees) == 0 {
@@ -152,7 +153,8 @@ func (u *CgroupUnits) Has(stem broker.Stem) bool {
 	return err == nil
 }
 
-// IsIntact reports whether a grant has its entry in Windows, which stands for its timers, and its cgroup.
+// IsIntact reports whether a grant still has both its cgroup and its entry in u.Windows. That entry stands in for the
+// grant's systemd timers.
 func (u *CgroupUnits) IsIntact(stem broker.Stem) bool {
 	u.Mu.Lock()
 	defer u.Mu.Unlock()

@@ -42,15 +42,16 @@ type Machine struct {
 // Invitation is a verified join code, with the policy and token that it authenticates.
 type Invitation struct {
 	Line invite.Line
-	// Chain is the policy up to the join code's revision. It may go further if this machine has used the code before.
+	// Chain is the policy history up to the revision that the join code identifies. If this machine has used the code
+	// before, Chain may include later revisions too.
 	Chain policy.Chain
 	Pool  statement.PoolName // set if the join code is for a pool
 
 	IsRepeated bool // this machine has already enrolled with this join code
 	ChangesKey bool // this machine is already in the pool, but enrolled with a different provisioning key
 
-	// Letter holds the enrolment token from the broker. It is set only for a single-host join code that this machine
-	// has not used yet.
+	// The enrolment token, as fetched from the broker. It is set only if the join code is for a single host, not a
+	// pool, and this machine has not used the code yet.
 	letter invite.HostLetter
 	next   *Machine // a copy of the Machine with a temporary state directory, used by Replace
 }
@@ -217,7 +218,9 @@ func (m *Machine) claim(ctx context.Context, client *link.Client, line invite.Li
 	switch broker.KindOf(err) {
 	case broker.Conflict:
 		return errUsed
-	case broker.Missing: // the broker no longer has the mailbox, but the token is enough to enrol
+	// The broker no longer has the join code's mailbox. That is fine, because we already have the token, and enrolling
+	// needs nothing else.
+	case broker.Missing:
 		return nil
 	}
 	return err

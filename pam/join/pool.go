@@ -15,8 +15,9 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// fetchPool verifies a pool's join code. The held argument is this machine's existing enrolment, or zero. A host that
-// is already in the pool may use the code too, to get a new provisioning key.
+// fetchPool verifies a join code for a host pool. If this machine is already enrolled, held is that enrolment;
+// otherwise it is zero. A host that is already in the pool may use the code too, to replace the key that signs its
+// enrolment tokens (the provisioning key).
 func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.Enrolment) (Invitation, error) {
 	chain, err := m.awaitHistory(ctx, line)
 	if err != nil {
@@ -25,8 +26,9 @@ func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.
 
 	name, listed := line.PoolIn(chain.Current())
 	if own, _, err := m.AgentDir.Policy(); err == nil && own.Place(chain.Ref()) == policy.Known {
-		// The host's own policy is at least as new, so check the join code against that. Otherwise a code that has been
-		// revoked could replace a working provisioning key.
+		// The host's saved policy is at least as new as the policy just fetched, so check the join code against the
+		// saved policy. Otherwise a code that a later revision has revoked could overwrite the host's working
+		// provisioning key.
 		name, listed = line.PoolIn(own.Current())
 	}
 	switch {

@@ -20,7 +20,8 @@ import (
 type Replacement struct {
 	RunDir      string // the agent's run directory
 	IsEnforcing bool
-	// Asks root to confirm before an enforcing host's enrolment is replaced; an error cancels the replacement.
+	// Confirm is called before the enrolment of an enforcing host is replaced, to ask root for confirmation. If it
+	// returns an error, the replacement is cancelled.
 	Confirm func(next *storage.AgentDir) error
 
 	// The fields below apply only to a pool's join code. See pool.Machine.
@@ -58,8 +59,8 @@ func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Repl
 	case r.IsEnforcing && in.Chain.Current().Breakglass == nil:
 		err = broker.Refusef(broker.Denied, "add custodians (pim-ssh doctor shows how), then "+newLineHint,
 			"this host enforces grants, and the join code's policy has no break-glass custodian")
-	// An earlier run was interrupted before it saved the route to the broker in host.yaml. Treat this as a first run,
-	// and check that the broker can be reached.
+	// An earlier run already used this join code, but was interrupted before it saved in host.yaml how to reach the
+	// broker. So treat this as a first run, and fetch the policy to check that the broker is reachable.
 	case in.IsRepeated:
 		in.IsRepeated = false
 		_, err = m.history(ctx, line)
@@ -103,9 +104,9 @@ func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 	return m.AgentDir.CopyEnrolmentFrom(next.AgentDir, m.ID)
 }
 
-// hasKeyOfOtherHost reports whether this machine would join the same deployment under a new name, while sshd still has
-// a host key that was reported under the old name. Two hosts would then share that key. If the old host is in a pool,
-// users' computers would ignore it as a result.
+// hasKeyOfOtherHost reports whether joining would give two hosts of one deployment the same SSH host key. That happens
+// if this machine joins under a new name, while sshd still uses a key that was reported under the old name. If the old
+// host is in a pool, the shared key would make users' computers ignore that host.
 func (m *Machine) hasKeyOfOtherHost(ctx context.Context, old storage.Enrolment, in Invitation) bool {
 	token, _, _ := statement.OpenAs[statement.HostToken](in.letter.Token) // a pool's join code has no token
 	if old.TokenBody.Deployment != in.Chain.Deployment() || old.Host.Name == token.Name {

@@ -14,7 +14,8 @@ func (m *Machine) open(ctx context.Context, chain policy.Chain) (*link.Client, e
 	return m.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: m.Broker}, nil)
 }
 
-// submit signs an enrolment with a token and this machine's identity, and sends it to the brokers.
+// submit sends this machine's enrolment message to the brokers. The message is signed with both the token's secret and
+// the machine's identity key.
 func (m *Machine) submit(ctx context.Context, e storage.Enrolment, chain policy.Chain) error {
 	keys, err := m.HostKeys(ctx)
 	if err != nil {

@@ -28,7 +28,7 @@ type Settings struct {
 	Chain        string // the path of the signed policy file
 	Key          string // the path of a provisioning key; an alternative to TokenCommand
 	TokenCommand string // a command that prints the identity provider's token
-	Address      string // overrides the machine's address in the pool's networks; may be empty
+	Address      string // the address for users' ssh; by default, the machine's own address in the pool's networks
 	KeyType      statement.KeyType
 }
 
@@ -43,7 +43,8 @@ type Machine struct {
 	Hostname  string
 	Addresses func() []netip.Addr
 	HostKeys  func(context.Context) ([]statement.Key, error)
-	// Start is called during the first enrolment, once a new token has been saved and before it is sent to the brokers.
+	// Start lets the caller start the agent. It is called during the first enrolment, after the new token has been
+	// saved but before the token is sent to the brokers.
 	Start  func(context.Context) error
 	Clock  clock.Clock
 	Random io.Reader
@@ -64,9 +65,11 @@ const renewAfter = statement.Day / 2
 const imageHint = "its image was created from an enrolled machine: see POOLS in pim-hostd(8); to keep this machine, run: " +
 	"pim-hostd join CODE --replace"
 
-// Enrol returns once the brokers have accepted or refused this machine's enrolment. The first time, it retries until
-// the network, the brokers and the identity provider are available. After that it only renews the token, if that is due
-// or renew is set, and a failure leaves the host unchanged.
+// Enrol enrols this machine in its pool, and returns once the brokers have accepted or refused it. It keeps retrying
+// while the network, the brokers or the identity provider are unavailable.
+//
+// On a machine that is already enrolled, Enrol only renews the token, if a renewal is due or renew is set. A failed
+// renewal is not retried, and leaves the host unchanged.
 func (m *Machine) Enrol(ctx context.Context, renew bool) error {
 	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
 	for {
@@ -103,11 +106,13 @@ func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain 
 		return unreached
 	}
 
-	// Create a new token on every attempt instead of reusing the saved one. A token is dated by this machine's clock,
-	// which may be wrong until the brokers have checked it against theirs.
+	// Create a new token on every attempt instead of reusing the saved token. That token's timestamp may be wrong,
+	// because it came from this machine's clock and no broker has checked it yet.
 	file, err := m.newToken(ctx, chain, broker.Host{})
 	if err != nil {
-		return cmp.Or(unreached, err) // prefer the connection error, because a newer revision may admit this machine
+		// If the brokers were unreachable, report that instead. Our policy may be out of date, and a newer revision may
+		// allow this machine to enrol.
+		return cmp.Or(unreached, err)
 	}
 	if held, err = m.saveFirst(held, file); err != nil {
 		return err
@@ -169,11 +174,11 @@ func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	return age >= renewAfter || age < 0
 }
 
-// mayBeLostByRestore reports whether the brokers may have lost this token, because they were restored from a backup
-// after it was created. They would then have an older token, possibly with an old address of this host.
+// mayBeLostByRestore reports whether the brokers were restored from a backup after this token was created. If so, they
+// may have only an older token, possibly with an outdated address for this host.
 //
-// It returns false for the host's initial token. If that was lost, the brokers do not know the host at all, and the
-// agent enrols it again.
+// It returns false for the host's initial token, which needs no renewal in that case. Brokers that have lost it do not
+// know the host at all, and the agent then repeats the enrolment by itself.
 func (m *Machine) mayBeLostByRestore(token statement.HostToken) bool {
 	restore, _ := m.AgentDir.LoadEpoch() // the agent repairs a damaged file
 	isRenewal := token.Admitted != 0

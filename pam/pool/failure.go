@@ -14,7 +14,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// failureFile is in /run, because a full or read-only disk is one reason for a renewal to fail.
+// failureFile records why the last token renewal failed. It is kept in /run, because the cause may be that the disk is
+// full or read-only.
 const failureFile = "pool-renewal-failed"
 
 // Failure says why the last token renewal failed. pim-hostd doctor reports it as a finding.
@@ -57,7 +58,8 @@ func (m *Machine) failureOf(held storage.Enrolment, chain policy.Chain, failed e
 	return f
 }
 
-// LastFailure returns the zero Failure unless the last renewal since this boot failed.
+// LastFailure returns why the last token renewal failed. It returns the zero Failure if that renewal succeeded, or if
+// there has been none since the machine booted.
 func LastFailure(runDir string) Failure {
 	data, err := os.ReadFile(filepath.Join(runDir, failureFile))
 	var f Failure
@@ -67,7 +69,8 @@ func LastFailure(runDir string) Failure {
 	return f
 }
 
-// ImageExpires returns when machines with this signed policy file can no longer enrol; zero if it cannot be read.
+// ImageExpires returns when the signed policy file at s.Chain expires. After that, new machines that boot with this
+// file cannot enrol. It returns zero if the file cannot be read.
 func (s Settings) ImageExpires() statement.Time {
 	chain, _ := trustroot.ReadFile(s.Chain) // an enrolled host does not need the file
 	return chain.Current().Expires

@@ -133,8 +133,9 @@ func markOf(text string) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// ServiceLines returns hashes (State.Mark) of the account-file lines that systemd-sysusers adds for our own programs,
-// keyed by FILE:NAME. Nobody can log in to those accounts.
+// ServiceLines finds the lines of passwd, shadow, group and gshadow that belong to pim-ssh's service accounts.
+// systemd-sysusers creates those accounts, and nobody can log in to them. It returns each line's hash, as in
+// State.Mark, under a key such as "/etc/passwd:pim-record".
 func (m Machine) ServiceLines() map[string]string {
 	marks := map[string]string{}
 	for _, file := range []string{"/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow"} {

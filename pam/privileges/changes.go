@@ -9,7 +9,8 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// Change is one difference between two snapshots. Before or After is zero if the subject did not exist then.
+// Change is one difference between two snapshots. Subject names what changed, usually a path. Before is zero if the
+// subject was created, and After is zero if it was removed.
 type Change struct {
 	Subject       string
 	Before, After State
@@ -39,8 +40,8 @@ func Diff(before, after Snapshot) []Change {
 	var changes []Change
 	for _, subject := range subjectsOf(before.States, after.States) {
 		c := Change{subject, before.States[subject], after.States[subject]}
-		// Ignore a directory such as /usr/bin if only its timestamp changed. The files that changed inside it are
-		// reported separately.
+		// The timestamp of a directory such as /usr/bin changes whenever a file is added or removed. Ignore that,
+		// because the file is reported by itself.
 		onlyTimes := slices.Contains(programDirs, subject) && c.Before.Detail == c.After.Detail
 		if c.Before.Mark != c.After.Mark && !onlyTimes {
 			changes = append(changes, c)
@@ -49,8 +50,9 @@ func Diff(before, after Snapshot) []Change {
 	return changes
 }
 
-// Since returns the changes since an earlier snapshot that neither enforce nor a package upgrade explains. A package
-// that was installed or removed is reported as a single change, if it has watched files.
+// Since returns the changes between an earlier snapshot and this scan. It omits the changes that pim-hostd enforce or a
+// package upgrade made. If a package with watched files was installed or removed, that is reported as one change rather
+// than one per file.
 func (s Scan) Since(earlier Snapshot) []Change {
 	before := s.withPolicy(s.withOwnWrites(earlier))
 	after := s.Snapshot
@@ -59,7 +61,8 @@ func (s Scan) Since(earlier Snapshot) []Change {
 	for _, c := range Diff(before, after) {
 		pkg, byPackage := c.packageThatMade(before, after)
 		switch {
-		case isBelowAny(c.Subject, earlier.Skipped), isBelowAny(c.Subject, after.Skipped): // already reported in LeftOut
+		// Ignore paths on a file system that hung during either scan. Snapshot.LeftOut already reports those.
+		case isBelowAny(c.Subject, earlier.Skipped), isBelowAny(c.Subject, after.Skipped):
 		case byPackage && before.Packages != nil && (before.Packages[pkg].Version == "" || after.Packages[pkg].Version == ""):
 			kinds[pkg] = append(kinds[pkg], string(max(c.Before.Kind, c.After.Kind)))
 		case byPackage, c.isOfWatchedHomes(before, after), c.isOurNewAccount(before, s):
@@ -88,9 +91,9 @@ func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bo
 	old := before.Origins[c.Subject]
 	now := after.Origins[c.Subject]
 	if before.Packages == nil {
-		// The earlier snapshot has no package list, so we cannot tell which packages are new. Tolerate that only in a
-		// snapshot from a 0.2.0 agent, which we recognise by its nil Homes. Even then, only our own package can explain
-		// a new file.
+		// The earlier snapshot has no package list, so we cannot tell which packages are new, and normally no package
+		// explains the change. The exception is a snapshot from a 0.2.0 agent, which we recognise because its Homes
+		// field is nil. Even then, a new file is explained only if it belongs to pim-ssh's own package.
 		if before.Homes != nil || (c.Before.Mark == "" && now.Package != after.Origins[hostProgram].Package) {
 			return "", false
 		}
@@ -123,7 +126,8 @@ func (c Change) isOfWatchedHomes(before, after Snapshot) bool {
 		!isBelow(c.Subject, after.Homes...)
 }
 
-// isOurNewAccount reports whether an upgrade of our package added a line for an account that nobody can log in to.
+// isOurNewAccount reports whether the change is a new service account that an upgrade of pim-ssh's package added.
+// Nobody can log in to such an account.
 func (c Change) isOurNewAccount(before Snapshot, after Scan) bool {
 	ours := after.Snapshot.Origins[hostProgram].Package
 	return ours != "" && before.Packages[ours].Version != after.Snapshot.Packages[ours].Version &&
@@ -147,9 +151,9 @@ func (c Change) IsPossibleFor(uids []uint32) bool {
 	case slices.Contains(uids, c.Before.Access.UID), slices.Contains(uids, c.After.Access.UID), c.Before.Access.isShared():
 		return true
 	case c.Before.Mark != "" && c.After.Mark != "" && (c.After.Kind == "password" || c.After.Kind == "account"):
-		return true // any user can run passwd and chsh
+		return true // any user can change their own entry with passwd or chsh
 	case isBelow(c.Subject, "/var/lib/systemd/linger"):
-		return true // any user can create a file here with loginctl enable-linger
+		return true // any user can create a file in that directory, by running loginctl enable-linger
 	case isBelow(c.Subject, "/etc", "/usr", "/run", "/root", "/bin", "/sbin", "/lib", "/proc"), !strings.HasPrefix(c.Subject, "/"):
 		return false
 	}

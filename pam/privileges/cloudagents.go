@@ -14,7 +14,7 @@ import (
 type CloudAgent struct {
 	Name        string // the name by which host.yaml can accept this cloud agent
 	Service     string
-	Permissions string // the main cloud permissions that give root
+	Permissions string // the main cloud IAM permissions that allow running commands as root through it
 	units       []string
 }
 
@@ -49,7 +49,8 @@ func (m Machine) isRunningOrEnabled(service string) bool {
 	return len(running) > 0 || (len(enabled) > 0 && target != os.DevNull)
 }
 
-// Finding returns the warning about the agent. accept has the names of the findings that host.yaml accepts.
+// Finding returns the doctor finding that warns about this cloud agent. The finding is marked as accepted if its name
+// is in accept, the list of accepted findings from host.yaml.
 func (a CloudAgent) Finding(accept []string) finding.Finding {
 	f := finding.New(finding.CloudAgent, a.Name, a.Service+" can run commands as root without sshd, PAM or sudo",
 		"systemctl disable --now "+strings.Join(a.units, " ")+", or take away the cloud permissions that use it, such as "+a.Permissions)

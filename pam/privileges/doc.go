@@ -1,10 +1,14 @@
 // Package privileges scans this machine for accounts and files that give privileges.
 //
-// It reads the files that give root to the users whom they name or who can write to them: accounts, sudoers, keys,
-// units, scheduled jobs, setuid files, and the files of the loader and of PAM. TakeSnapshot returns the state of all of
-// them, and Scan.Since lists the changes that neither enforce nor a package made. StandingPrivileges lists who has
-// privileges without a grant. The only file it writes is the list of what enforce wrote, and it never decides about a
-// grant. Root can hide changes from it, because root can replace the program.
+// It reads the files that can give root access, either to the users named in them or to anyone who can write to them.
+// These are account files, sudoers, SSH keys, systemd units, scheduled jobs, setuid files, and the files of the dynamic
+// loader and PAM.
+//
+// TakeSnapshot returns the state of all these files. Scan.Since lists the changes that were made neither by pim-hostd
+// enforce nor by a package. StandingPrivileges lists who has privileges without a grant.
+//
+// The package never decides about a grant, and writes only one file, which lists the changes that pim-hostd enforce
+// made. Root can hide changes from a scan, because root can replace the program.
 //
 // The descriptions that it produces are saved in snapshots, compared across releases and parsed by brokers, so they
 // must not be reworded.

@@ -25,8 +25,8 @@ func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []s
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
 		var refusals []string
 		for _, s := range views {
-			// Ignore the second result, a setting that refuses the account only from some source addresses. sshd keeps
-			// applying such a setting after the host starts to enforce grants.
+			// Refusal also returns any setting that refuses the account only from some source addresses. We need not
+			// note that on the key, because sshd still applies the setting once the host enforces grants.
 			ofAccount, _ := s.Refusal(a.Name, groups)
 			if why := cmp.Or(ofAccount, c.refusalOfKey(ctx, s, a, k)); why != "" {
 				refusals = append(refusals, why)
@@ -85,7 +85,8 @@ func (c *collector) limitsOfKey(s sshd.Settings, a system.Account, k keyLine) []
 	if options := value(s, "PubkeyAuthOptions"); strings.Contains(options, "verify") && strings.HasPrefix(k.public.Type(), "sk-") {
 		limits = append(limits, "PubkeyAuthOptions "+options)
 	}
-	// Debian's sshd accepts a group-writable file if the group has only one member.
+	// A group-writable key file is listed only as a limit, not as a refusal, because Debian's sshd accepts such a file
+	// if the group has only one member.
 	if s.Get("StrictModes") == "yes" && c.isWritable(k.File, a, 0o020) {
 		limits = append(limits, "StrictModes, as a group can write its file")
 	}

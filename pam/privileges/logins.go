@@ -80,7 +80,7 @@ func (c *collector) sshdSettings(ctx context.Context, a system.Account) []sshd.S
 	return all
 }
 
-// value returns a setting that names a file or a program, or "" if it is off.
+// value returns the value of an sshd setting, such as a file or a command. It returns "" if the setting is "none".
 func value(s sshd.Settings, keyword string) string {
 	if v := s.Get(keyword); !sshd.SameValue(v, "none") {
 		return v
@@ -138,8 +138,8 @@ func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Accou
 	return keys
 }
 
-// addLogins adds the ways to log in to a privileged account through sshd, other than by password. The last argument is
-// the reason why the account is privileged, such as "sudo".
+// addLogins adds the ways to log in to a privileged account through sshd, other than by password. The argument "by"
+// says what makes the account privileged, for example "sudo".
 func (c *collector) addLogins(ctx context.Context, a system.Account, by string) {
 	views := c.sshdSettings(ctx, a)
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {

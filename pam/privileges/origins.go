@@ -16,20 +16,21 @@ import (
 	"pim-ssh/broker/hostprivileges"
 )
 
-// Origin says where a watched path comes from.
+// Origin says which package installed a scanned file, and whether the file still matches that package.
 type Origin struct {
 	Package string `json:"p,omitzero"` // the package that owns the path; if Unlisted is set, the package that owns the link's target
 	Matches bool   `json:"m,omitzero"` // the content of the file or link target matches the package
 	Target  string `json:"t,omitzero"` // for a link, its fully resolved target
 	// Unlisted is set for a link that no package lists, such as one that enables a unit.
 	Unlisted bool `json:"u,omitzero"`
-	// Preexisting marks a shell startup file that only looks new. It was already there when a policy revision made us
-	// start watching its home directory, and has not changed since.
+	// Preexisting is set for a shell startup file that looks new only because earlier scans skipped it. The file
+	// already existed when a policy revision made us start scanning that home directory, and it has not changed since.
 	Preexisting bool `json:"e,omitzero"`
 }
 
-// WithOrigins adds to a snapshot where its files come from. It reads only files that changed since the previous
-// snapshot, which may be the zero value. After an error no file has a package.
+// WithOrigins returns the snapshot "now" with its Packages and Origins filled in from the package database. It does not
+// hash a file again that matched its package in the previous snapshot and is unchanged. The previous snapshot may be
+// the zero value. If the database cannot be read, no file is attributed to a package.
 func (m Machine) WithOrigins(ctx context.Context, now, previous Snapshot) (Snapshot, error) {
 	db, err := m.readPackages(ctx)
 	if err != nil {

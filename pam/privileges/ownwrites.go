@@ -20,7 +20,7 @@ import (
 type OwnWrite struct {
 	At      time.Time `json:"at"` // when enforce ended
 	Subject string    `json:"subject"`
-	From    string    `json:"from,omitzero"` // the previous State.Mark; "" if the subject did not exist
+	From    string    `json:"from,omitzero"` // the hash (State.Mark) before the change; "" if the file or line is new
 	To      State     `json:"to,omitzero"`
 }
 
@@ -28,9 +28,9 @@ type OwnWrite struct {
 // ours, and may be reported.
 const maxOwnWrites = 4096
 
-// WatchOwnWrites snapshots the machine's configuration before enforce runs. The returned function takes a second
-// snapshot, and appends the differences for which isOurs is true to file. The caller must hold enforce's lock
-// throughout.
+// WatchOwnWrites records the changes that pim-hostd enforce makes. Call it before enforce changes anything, and call
+// the returned function afterwards. That function compares the configuration before and after, and appends each change
+// to the given file if isOurs returns true for it. The caller must hold enforce's lock throughout.
 func (m Machine) WatchOwnWrites(ctx context.Context, file string, isOurs func(subject string, exists bool) bool) func() error {
 	before := m.configuration(ctx)
 	return func() error {
@@ -92,14 +92,15 @@ func ReadOwnWrites(file string) ([]OwnWrite, error) {
 	return writes, nil
 }
 
-// withOwnWrites returns an earlier snapshot as it would be if only enforce had changed the machine since.
+// withOwnWrites applies to an earlier snapshot the changes that pim-hostd enforce has made since. Comparing the result
+// with this scan then shows only the changes that others made.
 func (s Scan) withOwnWrites(earlier Snapshot) Snapshot {
 	states := map[string]State{}
 	maps.Copy(states, earlier.States)
 	earlier.States = states
 
-	// Writes from before the earlier scan are already part of its snapshot. We know only when that scan ended, so
-	// assume that it ran for as long as a scan may.
+	// Skip the writes made before the earlier scan began, because its snapshot already includes them. Only that scan's
+	// end time is known, so estimate its start by subtracting the time limit for a scan.
 	began := earlier.At.Add(-DefaultLimits().Time)
 	for _, w := range s.OwnWrites {
 		mark := earlier.States[w.Subject].Mark

@@ -23,7 +23,7 @@ type packageDB struct {
 // Package is one installed package.
 type Package struct {
 	Version string `json:"v"`
-	Digests string `json:"d"` // a hash of the digests of its files, which changes only with the version
+	Digests string `json:"d"` // one hash over the checksums of all the package's files; fixed for a given version
 }
 
 type packagedFile struct {
@@ -55,7 +55,8 @@ func (db packageDB) addFile(pkg, path, digest string) {
 	}
 }
 
-// addVersion adds a package with the text of its digests. rpm can have several versions of one package.
+// addVersion records a package's version, and a hash of digests, the list of its files' checksums. rpm can install
+// several versions of one package at once, so repeated calls accumulate.
 func (db packageDB) addVersion(pkg, version, digests string) {
 	had := db.packages[pkg]
 	sum := sha256.Sum256([]byte(had.Digests + digests))
@@ -157,7 +158,8 @@ func parseDpkgStatus(text string) map[string]dpkgStatus {
 	return installed
 }
 
-// usrMerged returns the path of a file on a machine where /bin is a link to /usr/bin.
+// usrMerged normalises a path as on a system where /bin, /sbin and /lib are links into /usr. For example, /bin/sh
+// becomes /usr/bin/sh.
 func usrMerged(path string) string {
 	if isBelow(path, "/bin", "/sbin", "/lib", "/lib32", "/lib64") {
 		return "/usr" + path

@@ -67,8 +67,9 @@ var grantFiles = regexp.MustCompile(`^/run/(?:pim-ssh/sudoers\.d/g-|systemd/tran
 // programDirs is root's search path.
 var programDirs = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
 
-// setuidDirs are searched for setuid files, in this order. Directories that anybody can write to come last, because a
-// scan stops after too many files: nobody can use them to hide a file elsewhere.
+// setuidDirs are searched for setuid files, in this order. A scan stops at a maximum number of files, so the
+// directories that ordinary users can write to come last. Otherwise a user could fill one of them to stop the scan
+// before it finds a file elsewhere.
 var setuidDirs = []string{"/usr", "/etc", "/root", "/opt", "/srv", "/boot", "/run", "/var", "/mnt", "/media",
 	"/dev/shm", "/run/user", "/tmp", "/var/tmp", "/home"}
 

@@ -45,7 +45,8 @@ func (s *scanner) realPath(path string) (string, error) {
 	return guarded(&s.stalls, s.path(path), func() (string, error) { return filepath.EvalSymlinks(s.path(path)) })
 }
 
-// walk searches one tree. It skips trees that are searched separately and foreign file systems.
+// walk searches the directory tree at top for files that can give privileges. It skips the other directories in tops,
+// which get their own walk. It also skips network, FUSE and pseudo file systems.
 func (s *scanner) walk(ctx context.Context, top string, tops map[string]bool) {
 	inPath := slices.ContainsFunc(programDirs, func(dir string) bool {
 		real, err := s.realPath(dir)
@@ -119,7 +120,8 @@ func deviceNumber(info fs.FileInfo) uint64 {
 // anybody can make any number of them.
 const maxSetuid = 10
 
-// countSetuid counts a setuid file and reports whether it is below the limit.
+// countSetuid counts a setuid file towards the limit for its owner and group (maxSetuid), and returns false once that
+// limit is exceeded. Files that root owns have no limit.
 func (s *scanner) countSetuid(info fs.FileInfo) bool {
 	access := accessOf(info)
 	if access.UID == 0 {

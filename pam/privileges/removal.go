@@ -8,12 +8,13 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// HowToRemove returns advice on removing a standing privilege from an enforcing host.
+// HowToRemove returns advice on how to remove a privilege that exists without a grant, on a host that enforces grants.
 //
 // It returns "" if the privilege has no effect while the host enforces, or if host.yaml allows it on purpose. It also
-// returns "" for a mere way to log in, such as a key, to an account whose own privilege is listed separately.
+// returns "" if p is only a way to log in, such as a key, and a separate entry lists what makes that account
+// privileged.
 func (m Machine) HowToRemove(p hostprivileges.Privilege) string {
-	accounts, _ := m.readAccounts() // the scan that found p has reported the errors
+	accounts, _ := m.readAccounts() // ignore read errors, because the scan that found p already reported them
 	groups, _ := m.readGroups()
 	account, isLocal := system.Passwd(accounts).Find(p.Subject)
 	subject := text.ShellWord(p.Subject)

@@ -18,14 +18,14 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// scanner collects the states of one snapshot.
+// scanner reads the machine's files to build one Snapshot.
 type scanner struct {
 	Machine
 	states  map[string]State
 	stalls  stalls
 	leftOut []string
 	files   int
-	setuid  map[string]int // setuid files by owner and group
+	setuid  map[string]int // the number of setuid files found so far, keyed by "UID:GID"
 	stopped bool           // the scan has reached its file or time limit
 }
 
@@ -58,12 +58,12 @@ func (s *scanner) stop(ctx context.Context) bool {
 	return s.stopped
 }
 
-// maxHomeFiles limits the files scanned per pattern in a home, so that nobody can end the scan early by filling their
-// home.
+// maxHomeFiles is how many files are scanned below each watched path in a home directory, such as .config/systemd/user.
+// Without it, a user could create so many files there that the whole scan stops at its file limit.
 const maxHomeFiles = 50
 
-// paths walks each path that matches the glob pattern, and adds its files and symlinks to the snapshot. The last
-// argument is the maximum number of files to read below each match.
+// paths walks each path that matches the glob pattern, and adds its files and symlinks to the snapshot. The argument
+// "most" limits how many files it reads below each match.
 func (s *scanner) paths(ctx context.Context, kind Kind, pattern string, most int) {
 	pattern = s.path(pattern)
 	found, _ := guarded(&s.stalls, pattern, func() ([]string, error) { return filepath.Glob(pattern) }) // the patterns are valid
@@ -100,9 +100,12 @@ func (s *scanner) isTemporary(path string) bool {
 	})
 }
 
-// dropEndedGrants removes a grant's own files from the snapshot if they have disappeared since they were read. The scan
-// skips such files only while the grant has its file in /run/pim-ssh/open. The unit that ends the grant outlives that
-// file by a moment, and would otherwise look like a new unit.
+// dropEndedGrants removes grants' sudoers files and systemd units from the snapshot, if they were deleted after the
+// scan read them.
+//
+// The scan normally skips these files, but only while the grant is listed in /run/pim-ssh/open. When a grant ends, the
+// unit that ends it exists a moment longer than that entry. A scan in that moment would otherwise report the unit as
+// new.
 func (s *scanner) dropEndedGrants() {
 	for name := range s.states {
 		if !grantFiles.MatchString(name) {
@@ -178,7 +181,7 @@ func openFile(path string) (*os.File, fs.FileInfo, error) {
 	return f, info, err
 }
 
-// modeAndOwner returns the exact mode and owner, and the number of a device.
+// modeAndOwner formats a file's mode, uid and gid as text. For a device file, it adds the device number.
 func modeAndOwner(info fs.FileInfo) string {
 	access := accessOf(info)
 	text := fmt.Sprint(info.Mode(), access.UID, access.GID)
@@ -198,7 +201,8 @@ func accessOf(info fs.FileInfo) Access {
 	return Access{IsKnown: true, Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}
 }
 
-// homes adds the keys of every account, and the shell start files of privileged accounts. It returns Snapshot.Homes.
+// homes adds files from home directories to the snapshot. It adds the authorized_keys files of every account. For root
+// and the accounts that require a grant, it adds the shell startup files too. It returns the value for Snapshot.Homes.
 func (s *scanner) homes(ctx context.Context, accounts []system.Account) []string {
 	grantOnly := []string{}
 	seen := map[string]bool{}

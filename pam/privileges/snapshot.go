@@ -37,7 +37,7 @@ type State struct {
 	Kind   Kind   `json:"k"`
 	Mark   string `json:"m"`           // a hash, which does not reveal the content
 	Detail string `json:"d,omitempty"` // a human-readable description
-	Access Access `json:"-"`           // stored as part of Detail: see stored.go
+	Access Access `json:"-"`           // not in the JSON, but parsed from Detail on loading; see stored.go
 }
 
 // Access is the mode and the owner of a file. It is zero for a link, and for a line of a file.
@@ -46,10 +46,11 @@ type Access struct {
 	Mode, UID, GID uint32
 }
 
-// Kind says why something is watched.
+// Kind is the category of a scanned file, such as "sudo rules" or "keys". It says how the file could give privileges.
 type Kind string
 
-// Files of these kinds are also standing privileges, unless they belong to a package.
+// A file of one of these kinds is also reported as a privilege that exists without a grant, unless it belongs to an
+// installed package.
 const (
 	setuidFile     = Kind(hostprivileges.KindSetuid)
 	capabilityFile = Kind(hostprivileges.KindCapability)
@@ -60,8 +61,8 @@ const (
 	startFile Kind = "shell start"
 )
 
-// Snapshot is the state of everything that can give privileges. The key of a state is a path, or a path and the name
-// of a line in it.
+// Snapshot is the state of all files that can give privileges, at one point in time. States is keyed by path. Each line
+// of an account file also has its own key, such as "/etc/passwd:alice".
 type Snapshot struct {
 	At      time.Time        `json:"at"`
 	States  map[string]State `json:"entries"`
@@ -88,8 +89,8 @@ type Scan struct {
 	ServiceLines map[string]string `json:"service_lines,omitempty"` // hashes of our service accounts' lines in the account files
 }
 
-// TakeSnapshot reads the machine. It fails only if the accounts cannot be read. LeftOut has everything else that is
-// missing.
+// TakeSnapshot scans the machine for files that can give privileges. It returns an error only if it cannot read
+// /etc/passwd. Anything else that it could not scan is listed in Snapshot.LeftOut.
 func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 	ctx, stop := context.WithTimeout(ctx, m.Limits.Time)
 	defer stop()

@@ -129,7 +129,8 @@ func (s *stalls) walkEntry(path string, d fs.DirEntry, visit fs.WalkDirFunc) err
 	return nil
 }
 
-// skipped returns the paths of the machine that did not respond, and a line about each for Snapshot.LeftOut.
+// skipped returns the paths that the scan skipped because their file system hung. It also returns messages about them,
+// for Snapshot.LeftOut.
 func (s *scanner) skipped() (paths, lines []string) {
 	for _, path := range s.stalls.paths {
 		paths = append(paths, s.machinePath(path))

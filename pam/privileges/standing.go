@@ -17,13 +17,14 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Configuration says what the host's policy and host.yaml mean for privileges.
+// Configuration holds the settings from the policy and host.yaml that StandingPrivileges needs to classify what it
+// finds.
 type Configuration struct {
 	Enforcing  bool
 	EqualsRoot func(group string) bool // reports whether a Unix group is as good as root
 	Exempt     []string                // service accounts that host.yaml exempts
 	Accept     []string                // names of the findings that host.yaml accepts
-	BreakGlass []string                // the accounts that custodians log in to, which are listed as break-glass
+	BreakGlass []string                // the break-glass accounts; their privileges are marked as such in the result
 }
 
 // collector collects the standing privileges.
@@ -72,7 +73,7 @@ func (c *collector) add(i hostprivileges.Privilege) {
 	c.items = append(c.items, i)
 }
 
-// needsGrant reports whether only a grant opens the account.
+// needsGrant reports whether this host currently requires a grant for logins to the named account.
 func (c *collector) needsGrant(name string) bool {
 	return c.Enforcing && slices.Contains(c.GrantOnly, name)
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Release 0.3.0 refuses a stored snapshot with a field that it does not know, and a host may be downgraded while grants
-// are open. So a snapshot stores a file's Access only as the beginning of its Detail. This file writes and parses that
-// text, and nothing else does. The text must not change.
+// A saved snapshot has no JSON field for a file's mode and owner (State.Access). Release 0.3.0 refuses snapshots with
+// unknown fields, and a host may be downgraded to it while grants are open. Instead, State.Detail starts with text such
+// as "mode 0644 of 1000:1000". Only this file writes and parses that text, and its format must not change.
 
 // String returns the mode and the owner in words. It leaves out root as the owner.
 func (a Access) String() string {

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// sudoRule is a sudoers rule, narrowed to one item of its user list.
+// sudoRule is a sudoers rule for a single user or group. A rule that lists several of them becomes several sudoRules.
 type sudoRule struct {
 	hostprivileges.SudoRule
 	since     time.Time // the file's last change
@@ -33,10 +33,11 @@ type sudoersRead struct {
 	kept     []string // the accounts that are excepted from our deny-all rule
 }
 
-// maxSkipped is how many skipped lines an error names.
+// maxSkipped is the maximum number of unparsable sudoers lines that are listed in an error.
 const maxSkipped = 5
 
-// hasBasicSudo reports whether this machine's sudo is one like sudo-rs.
+// hasBasicSudo reports whether this machine has a sudo implementation with fewer features than classic sudo, such as
+// sudo-rs.
 func (m Machine) hasBasicSudo(ctx context.Context) bool {
 	if !m.isThisMachine() {
 		return false
@@ -45,8 +46,9 @@ func (m Machine) hasBasicSudo(ctx context.Context) bool {
 	return tools.Basic
 }
 
-// readSudoers reads the machine's sudo rules, if it has any. Set basic for a sudo with fewer features, such as sudo-rs.
-// That ignores some Defaults lines, so all of them are then marked as Unsure.
+// readSudoers reads the machine's sudo rules, if it has any. Set basic if the machine has a sudo with fewer features,
+// such as sudo-rs. Such a sudo ignores some Defaults lines, so every Defaults line in the result then has its Unsure
+// flag set.
 func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, error) {
 	first := configfiles.SudoersFile
 	if _, err := os.Stat(m.path(configfiles.SudoersRSFile)); err == nil && basic {
@@ -133,8 +135,8 @@ func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) ho
 	}
 	if slices.ContainsFunc(s.Users, func(user sudoers.Item) bool { return user["negated"] != nil }) {
 		r.Users = words(s.Users)
-		// Repeat the users in Limits, because older versions of pim-ssh ignore r.Users when they draft a policy from
-		// these rules.
+		// The user list has an exception, such as !bob. Note the list in r.Limits as well, because older versions of
+		// pim-ssh ignore r.Users when they draft a policy from these rules.
 		r.Limits = append(r.Limits, "users "+strings.Join(r.Users, ", "))
 	}
 	for _, name := range slices.Concat(hostprivileges.Confinements, conditions) {
@@ -148,7 +150,8 @@ func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) ho
 	return r
 }
 
-// flags are the boolean settings among hostprivileges.DecidingDefaults. sudo ignores a flag that is given a value.
+// flags are the boolean Defaults settings that affect who may do what (see hostprivileges.DecidingDefaults). sudo
+// ignores such a setting if it is written with a value, as in noexec=yes.
 var flags = []string{"noexec", "intercept", "rootpw", "runaspw", "targetpw", "authenticate", "runas_check_shell"}
 
 // defaultsOf converts a Defaults line, and reports whether it can affect anyone's privileges on this host.
@@ -181,9 +184,12 @@ func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) host
 
 // hostMatcher returns a function that reports whether a sudoers host list includes this machine.
 //
-// Depending on its build and settings, sudo uses either the hostname or the resolver's canonical name. The function
-// tries both, and returns Maybe if the results differ. It also returns Maybe for IP addresses and netgroups. If basic
-// is set, as for sudo-rs, a name that matches but is not spelled identically gives Maybe too.
+// The function returns Maybe if it cannot tell what sudo would do. Depending on its build and settings, sudo uses
+// either the hostname or the canonical DNS name, so the result is Maybe if only one of the two matches. IP addresses
+// and netgroups give Maybe too.
+//
+// If basic is set, as for sudo-rs, only an exact match is certain. A match through a wildcard or in a different case
+// gives Maybe.
 func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Item) hostprivileges.Match {
 	var names []string
 	matches := func(word string) (answers hostprivileges.Match) {

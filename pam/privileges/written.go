@@ -14,9 +14,9 @@ import (
 // writtenDirs are the directories that contain only files that pim-hostd enforce generates from the policy.
 var writtenDirs = []string{configfiles.OwnKeysDir, configfiles.EnforcingDir}
 
-// AsWritten checks which of the files that pim-hostd enforce generates are unmodified in the snapshot. The argument
-// maps each path to its expected content. The result is true for a path that has this content and an expected mode. If
-// a file is in one of writtenDirs, the result has an entry for that directory too.
+// AsWritten checks whether the files that pim-hostd enforce generates are unmodified in the snapshot. In files, pass
+// the expected content for each path. The result maps each path to true if the file has that content and an expected
+// mode. For a file in one of writtenDirs, the result also says whether the directory is unmodified.
 func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	is := func(path, content string, modes ...fs.FileMode) bool {
 		return slices.ContainsFunc(modes, func(mode fs.FileMode) bool {
@@ -33,9 +33,9 @@ func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	return written
 }
 
-// withPolicy returns the earlier snapshot as it would look under the current policy, so that files regenerated for a
-// new revision are not reported as changes. Each generated file that now has the expected content takes its state from
-// this scan. Generated files that are gone and no longer needed are dropped.
+// withPolicy adjusts an earlier snapshot so that files regenerated for a new policy revision are not reported as
+// changes. If a generated file now has the expected content, its current state is copied into the snapshot. If a
+// generated file was deleted and the policy no longer needs it, it is removed from the snapshot.
 func (s Scan) withPolicy(earlier Snapshot) Snapshot {
 	if len(s.Written) == 0 || earlier.States == nil {
 		return earlier

@@ -10,17 +10,18 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// A batch combines routine reports of one grant, such as its sessions and sudo runs, that are saved at the same time.
-// It has one file, one sequence number and one signature.
+// A batch combines routine reports of one grant, such as its sessions and sudo runs, if they are saved at the same
+// time. The whole batch needs only one file, one sequence number and one signature.
 //
-// A batch takes one queue slot for every slotBytes of its size. Batches are created only while the queue is less than
-// three quarters full. So they never displace other reports, and the rules for a fuller queue (shares.go, capacity.go)
-// apply only to single reports.
+// The queue's capacity is measured in slots. A single report takes one slot, and a batch takes one for every slotBytes
+// of its size. Batches are created only while the queue is less than three quarters full, so they never displace other
+// reports. The rules for a fuller queue (shares.go, capacity.go) therefore apply only to single reports.
 
 const (
 	slotBytes = 4096
-	// maxLead limits how much batching can reorder reports. A report that joins an earlier batch moves ahead of other
-	// grants' reports, and may do so only if it is at most this much newer than the batch's first report.
+	// maxLead limits how much batching can reorder reports. When a report is added to an earlier batch, it overtakes
+	// the reports of other grants that came in between. That is allowed only if the report is at most maxLead seconds
+	// newer than the batch's first report.
 	//
 	// The limit must stay well below a minute. Readers of the audit log assume that a grant's reports are complete once
 	// they see any report dated a minute after the grant's end.
@@ -33,8 +34,11 @@ type group struct {
 	indexes []int
 }
 
-// groupsOf groups reports into batches, in the order in which they will be numbered. A report never moves ahead of a
-// non-routine report, or of an earlier report of its own grant or session.
+// groupsOf divides reports into groups that can each be saved as one batch, and returns the groups in the order in
+// which to number them.
+//
+// Adding a report to an earlier group changes the order of the reports. But a report never overtakes one that cannot be
+// batched, or an earlier report of the same grant or session.
 func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 	mayBatch := o.host.BrokerRules() >= feature.ReportBatches
 	ofGrant := map[string]int{}
@@ -61,10 +65,12 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 }
 
 // writeGroup saves a group of reports as one batch. If the batch is too large, contains an invalid report or does not
-// fit into the queue, it tries each half separately. A group of one is passed to writeOne.
+// fit into the queue, it splits the group in half and calls itself for each half. A single report is saved with
+// writeOne.
 //
-// The "before" callback runs just before each part gets a sequence number. The "coming" argument is how many files are
-// about to be written, so that their numbers can be reserved together. The caller holds filesMu.
+// It calls the "before" callback just before each batch or single report gets its sequence number. In "coming", pass
+// the number of files that are about to be written, so that one disk write can reserve sequence numbers for all of
+// them. The caller holds filesMu.
 func (o *outbox) writeGroup(g group, coming int, before func(group), writeOne func(statement.Report, int) error) error {
 	if len(g.reports) == 1 {
 		before(g)
@@ -75,7 +81,7 @@ func (o *outbox) writeGroup(g group, coming int, before func(group), writeOne fu
 	if err != nil {
 		return err
 	}
-	batch.Sequence = 1 // a placeholder until the batch is known to be valid
+	batch.Sequence = 1 // use a dummy number for this trial encoding; o.write assigns the real one
 	payload, err := statement.Encode(batch)
 	size := len(payload) + len("9007199254740991")
 	if err != nil || size > statement.MaxPayload || o.count+slotsFor(size) > o.maxWaiting*3/4 {
@@ -101,10 +107,12 @@ func batchOf(reports []statement.Report, now statement.Time) statement.Report {
 	return batch
 }
 
-// splitBatch turns the batch at the head of the queue into single reports, for brokers that cannot read the batch.
+// splitBatch replaces the batch at the head of the queue with its individual reports. This is needed if the brokers
+// cannot read the batch.
 //
-// The batch's last report takes over the batch's file. The earlier reports get new files at the end of the queue,
-// marked so that they are sent first. This preserves their order and skips no sequence number.
+// The batch's file is overwritten with the batch's last report, so that its sequence number is not skipped. The other
+// reports get new files at the end of the queue. Those are named with markPart, so they are sent first and the original
+// order is preserved.
 func (o *outbox) splitBatch(name file) error {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
@@ -112,8 +120,8 @@ func (o *outbox) splitBatch(name file) error {
 	if err != nil {
 		return err
 	}
-	// Each numbers a batch's reports from 1. It yields 0 if the file holds a single report, which means that an earlier
-	// split got as far as rewriting it. Then only the rename below is left to do.
+	// The positions in a batch start at 1. Position 0 means that the file holds a single report, because an interrupted
+	// split has already overwritten it. In that case, only the rename below is left to do.
 	for position, r := range batch.Each() {
 		switch {
 		case position == 0:
@@ -136,9 +144,9 @@ func (o *outbox) splitBatch(name file) error {
 	return nil
 }
 
-// undoSplit cleans up after an interrupted splitBatch. If the batch's file was already rewritten, it finishes the
-// split. Otherwise it removes the single reports written so far, so that they are not sent twice. That leaves a gap in
-// the sequence numbers.
+// undoSplit cleans up after splitBatch was interrupted. If the batch's file has already been overwritten with its last
+// report, undoSplit finishes the split. Otherwise the batch is still complete, so undoSplit deletes the individual
+// reports written so far, which would be duplicates. Deleting them leaves a gap in the sequence numbers.
 func (o *outbox) undoSplit(l listing) error {
 	name := l.files[0]
 	report, err := o.read(string(name))

@@ -20,9 +20,9 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// A shell script (enter.sh) writes a numbered file for each break-glass or console session, without the agent. The code
-// calls such a session an entry. The agent reports each start, each end and each number that has no file, until a
-// broker has acknowledged them.
+// Break-glass and console sessions, which the code calls entries, work without the agent. A shell script (enter.sh)
+// writes a consecutively numbered file for each. From these files, the agent reports the start and end of each session,
+// and any file that is missing from the sequence. It repeats each report until a broker has acknowledged it.
 
 // breakglassWatcher reports break-glass and console sessions.
 type breakglassWatcher struct {
@@ -49,7 +49,7 @@ type breakglassPart struct {
 // breakglassProgress tracks which break-glass and console sessions have been reported.
 type breakglassProgress struct {
 	Last uint64   `json:"last"` // all sessions up to this number have been seen
-	Open []uint64 `json:"open"` // seen sessions whose start or end no broker has acknowledged
+	Open []uint64 `json:"open"` // the numbers of the sessions whose start or end the brokers have yet to acknowledge
 }
 
 const (
@@ -90,8 +90,9 @@ func (w *breakglassWatcher) run(ctx context.Context) {
 			known = true
 		}
 
-		// Copy the files in /run to disk before saving the progress. If a reboot lost them, enter.sh would reuse
-		// numbers that already count as reported.
+		// While the disk is full, enter.sh writes its session files to /run. Copy them to disk before saving the
+		// progress. If a reboot lost those files, enter.sh would reuse session numbers that we have saved as already
+		// reported.
 		err := w.disk.Do(w.BreakglassFiles.saveSpare)
 		if err == nil && known && (!isSaved || now.Last != saved.Last || !slices.Equal(now.Open, saved.Open)) {
 			if err = w.AgentDir.PutJSON(now, storage.BreakglassFile); err == nil {
@@ -109,8 +110,8 @@ func (w *breakglassWatcher) run(ctx context.Context) {
 	}
 }
 
-// reportRefusedCustodians reports logins to breakglass that sshd refused: one of them may be an attempt with a stolen
-// key.
+// reportRefusedCustodians reports the logins to the break-glass account that sshd has refused. Such a login may be an
+// attempt to use a key that was stolen from a custodian.
 func (w *breakglassWatcher) reportRefusedCustodians(ctx context.Context) {
 	if w.RefusedCustodians == nil || w.agent.Policy().Breakglass == nil {
 		return
@@ -125,9 +126,9 @@ func (w *breakglassWatcher) reportRefusedCustodians(ctx context.Context) {
 	}
 }
 
-// reopenIfRemoved repairs the saved progress on a host that an operator has removed. Brokers accept no reports from
-// such a host, but releases up to 0.3.0 still counted its sessions as reported. So all sessions after the last
-// acknowledged one are marked as unreported again.
+// reopenIfRemoved corrects the saved progress if an operator has removed this host. Releases up to 0.3.0 marked a
+// removed host's sessions as reported, although brokers accept no reports from such a host. So it marks the sessions
+// after the last one that brokers acknowledged as unreported again.
 func (w *breakglassWatcher) reopenIfRemoved(p breakglassProgress) breakglassProgress {
 	if !w.Host.IsRemoved() {
 		return p
@@ -142,13 +143,16 @@ func (w *breakglassWatcher) reopenIfRemoved(p breakglassProgress) breakglassProg
 	return p
 }
 
-// reportNew queues the reports that are neither queued nor acknowledged yet, and returns the new progress.
+// reportNew queues the missing reports of break-glass and console sessions, and returns the updated progress. A report
+// is missing if it is neither queued nor acknowledged by a broker.
 //
-// If enter.sh's session counter is missing or went backwards, somebody has removed files. To report that, reportNew
-// takes the next session number itself, which then appears as a session whose file is missing.
+// If enter.sh's session counter is missing or has decreased, somebody has deleted files. To report that, reportNew
+// increments the counter itself, and reports the new number as a session whose file is missing.
 func (w *breakglassWatcher) reportNew(p breakglassProgress, known bool) breakglassProgress {
 	if _, err := w.BreakglassFiles.read("last"); storage.IsShortage(err) {
-		return p // We are out of descriptors or memory. Try again later, or every session's file would be reported as lost.
+		// We are out of file descriptors or memory, so wait for the next poll. If we continued, every session file
+		// would be unreadable and would be reported as lost.
+		return p
 	}
 
 	last, counted := w.BreakglassFiles.last()
@@ -161,7 +165,9 @@ func (w *breakglassWatcher) reportNew(p breakglassProgress, known bool) breakgla
 		}
 		if err := w.BreakglassFiles.writeLast(last, &w.disk); err != nil {
 			if w.out.logged.Recently("entries\x00uncounted", time.Hour) {
-				return p // already reported; continuing would repeat it at every poll
+				// The counter failed to save recently too, and the problem was reported then. Stop here, or we would
+				// report it again at every poll.
+				return p
 			}
 			w.Log.Error("cannot save the number of the last break-glass or console session", "error", err)
 		}
@@ -210,7 +216,8 @@ func (w *breakglassWatcher) reportBreakglass(number uint64) bool {
 	ended := acknowledged
 	if w.tracked.awaitsEnd(start) {
 		ended = w.tracked.deliveryOf(statement.HostLeft, start.Session, 0)
-		// Brokers ignore an end that comes before its start.
+		// If the start has to be reported again, report the end again too. Brokers ignore the end of a session if it
+		// arrives before the start.
 		if (ended == unreported || started == unreported) && w.isDue(breakglassPart{number, true}) {
 			if end, isOver := w.endReport(number); isOver {
 				w.put(end)
@@ -242,8 +249,9 @@ func (w *breakglassWatcher) put(r statement.Report) {
 // startReport returns the report of a session's start. If the session's file is missing or invalid, the report says so
 // instead.
 //
-// The second result is the start time from the file, by which the caller recognises a report that was already queued.
-// It is zero if the report had to use the current time, which differs between calls.
+// The result "at" is the start time from the file. The caller uses it to check whether the same report is already
+// queued. It is zero if the report carries the current time instead, which changes with every call and so cannot be
+// compared.
 func (w *breakglassWatcher) startReport(number uint64) (_ statement.Report, at statement.Time) {
 	e, err := w.BreakglassFiles.readBreakglassSession(number)
 	switch {
@@ -264,8 +272,9 @@ func (w *breakglassWatcher) startReport(number uint64) (_ statement.Report, at s
 	if err := w.checkReport(report); err != nil { // the session's user is root and may have changed the file
 		return w.gapReport(number, "its file is not valid: "+err.Error()), 0
 	}
-	// If the file's time is in the future, the report has the current time instead, so return zero. A drill is the
-	// exception, because it has no session name and can be recognised only by its time.
+	// If the file's time is in the future, report.At was set to the current time above. Return zero then, so that the
+	// caller does not compare times. A break-glass drill is the exception, because it has no session name and only its
+	// time can identify it.
 	if report.At != e.at && report.What != statement.HostDrilled {
 		return report, 0
 	}

@@ -8,9 +8,9 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// A queued report can still be lost: in a reboot, when the host's identity changes, or because a broker refuses it. So
-// the watcher does not remember which sessions it has reported. It looks up which reports are queued or acknowledged,
-// and creates all others again.
+// Queuing a report does not guarantee its delivery. It can be lost in a reboot or when the host's identity changes, or
+// a broker can refuse it. So breakglassWatcher does not rely on having queued a report earlier. It checks which reports
+// are currently queued or acknowledged, and creates the missing reports again.
 
 // delivery is a report's delivery status.
 type delivery int
@@ -21,7 +21,7 @@ const (
 	acknowledged
 )
 
-// trackedReport is a report that waits or was acknowledged.
+// trackedReport identifies a report that is either in the queue or already acknowledged by a broker.
 type trackedReport struct {
 	what     statement.ReportWhat
 	session  string
@@ -30,8 +30,8 @@ type trackedReport struct {
 	delivery delivery
 }
 
-// trackedReports holds the stored reports that may concern break-glass or console sessions. The key is the file name of
-// a queued report, or the audit log position of an acknowledged one.
+// trackedReports holds the queued and acknowledged reports that may be about break-glass or console sessions. A queued
+// report is keyed by its file name (a string), and an acknowledged report by its storage.LogPosition.
 type trackedReports map[any]trackedReport
 
 // track returns the reports that are queued, and those that brokers have acknowledged. Pass in the previous result, so
@@ -44,7 +44,7 @@ func (o *outbox) track(before trackedReports) (trackedReports, error) {
 	add := func(key any, d delivery, read func() (statement.Report, error)) {
 		if r, known := before[key]; known {
 			all[key] = r
-		} else if r, err := read(); err == nil { // skip a damaged report, so its session is reported again
+		} else if r, err := read(); err == nil { // leave out an unreadable report, so that it is created again
 			all[key] = trackedReport{r.What, r.Session, r.At, r.Account, d}
 		}
 	}
@@ -66,10 +66,10 @@ func (o *outbox) track(before trackedReports) (trackedReports, error) {
 }
 
 // deliveryOf returns whether a session's report of the given kind is unreported, queued or acknowledged. If several
-// reports match, the one that got furthest decides.
+// reports match, acknowledged wins over queued.
 //
-// A non-zero time must match too, because the session name is not always enough. Drills have no name, and a session's
-// number is reused if a reboot lost its file.
+// Unless "at" is zero, the report's time must equal it, because the session name does not always identify a report.
+// Break-glass drills have no session name, and a session's number is reused if its file was lost in a reboot.
 func (all trackedReports) deliveryOf(what statement.ReportWhat, session string, at statement.Time) (d delivery) {
 	for _, r := range all {
 		if r.what == what && r.session == session && (at == 0 || r.at == at) {
@@ -79,9 +79,11 @@ func (all trackedReports) deliveryOf(what statement.ReportWhat, session string, 
 	return d
 }
 
-// awaitsEnd reports whether the brokers expect a report of the session's end. They do if they get a normal start
-// report, which names an account. The report of a drill or of a missing session file names none, but a normal report
-// may have been queued before the file was removed.
+// awaitsEnd reports whether the end of a session must be reported. Brokers expect that only if the report of the
+// session's start names an account.
+//
+// The start report names no account for a drill, or if the session's file is missing. But a report with an account may
+// have been queued before the file was deleted, so the earlier reports are checked too.
 func (all trackedReports) awaitsEnd(start statement.Report) bool {
 	for _, r := range all {
 		if r.what == statement.HostEntered && r.session == start.Session && r.account != "" {

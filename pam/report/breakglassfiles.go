@@ -25,8 +25,8 @@ type BreakglassFiles struct {
 	Recordings string
 	Cgroups    string // the cgroups in which break-glass sessions run
 
-	// Logs is called with the directories of sudo's recordings at each poll during a break-glass session, and finally
-	// with isOver. It may be nil.
+	// Logs is an optional callback that receives the directories of the I/O logs that sudo has written in a break-glass
+	// session. It is called at each poll while the session runs, and with isOver set when the session has ended.
 	Logs func(entry uint64, dirs []string, isOver bool)
 }
 
@@ -35,16 +35,16 @@ type breakglassSession struct {
 	at            statement.Time
 	boot          string
 	process       string // pid and start time of the login
-	service       string // sshd, login, or pim-hostd for a drill
+	service       string // "sshd" for break-glass, "login" for the console, or "pim-hostd" for a drill
 	account       statement.Account
-	lastRecording uint64   // the number of sudo's last recording when the session began
+	lastRecording uint64   // the sequence number of sudo's newest I/O log at the start of the session
 	items         []string // the items to include in the session's report
 }
 
 // breakglassEnd holds the fields that enter.sh wrote when a session ended.
 type breakglassEnd struct {
 	at            statement.Time
-	lastRecording uint64 // the number of sudo's last recording
+	lastRecording uint64 // the sequence number of sudo's newest I/O log at the end of the session
 }
 
 var errEmptyBreakglass = errors.New("its file is empty: the disk was full, or somebody erased it")
@@ -122,7 +122,8 @@ func (f BreakglassFiles) saveSpare() error {
 	return nil
 }
 
-// counter parses the content of the file named "last". It returns 0 if the content is damaged.
+// counter parses a session number, such as the one in enter.sh's counter file, which is named "last". It returns 0 if
+// the text is not a valid number.
 func counter(text []byte) uint64 {
 	n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
 	if err != nil { // on overflow, ParseUint returns the maximum instead of 0
@@ -184,8 +185,8 @@ func (f BreakglassFiles) writeLast(last uint64, disk *storage.Waiter) error {
 	return nil
 }
 
-// end reports whether a break-glass or console session has ended, and returns the details that enter.sh wrote. Missing
-// details are zero.
+// end reports whether a break-glass or console session has ended. It also returns the end time and the last I/O log
+// number, as enter.sh saved them in the file NUMBER.left. Values that were not saved are zero.
 func (f BreakglassFiles) end(number uint64, e breakglassSession, boot string) (left breakglassEnd, over bool) {
 	if text, err := f.read(fmt.Sprintf("%d.left", number)); err == nil {
 		for line := range strings.Lines(text) {
@@ -220,7 +221,7 @@ func (f BreakglassFiles) end(number uint64, e breakglassSession, boot string) (l
 
 // Drill is the last break-glass drill on this host.
 type Drill struct {
-	At     statement.Time // zero if there has never been a drill
+	At     statement.Time // when break-glass access was last tested; zero if it never was
 	Failed []string
 }
 

@@ -35,8 +35,9 @@ const keptFactor = 4
 // because finding them means listing the whole directory.
 const dropAtOnce = 256
 
-// checkCapacity makes room for one more report, or refuses it. Only the first refused report is logged. The
-// caller holds filesMu.
+// checkCapacity returns errQueueFull if the queue cannot take one more report of the given kind. For an important
+// report (see isKept), it tries to free space instead, up to the hard limit set by keptFactor. It logs an error only
+// once each time that the queue fills up. The caller holds filesMu.
 func (o *outbox) checkCapacity(what statement.ReportWhat) error {
 	if o.count < o.maxWaiting {
 		o.isFull = false
@@ -53,7 +54,9 @@ func (o *outbox) checkCapacity(what statement.ReportWhat) error {
 	case what == statement.HostEntered, what == statement.HostLeft:
 		return nil
 	case isKept(what):
-		o.isGap = false // Consecutive lost reports normally share one skipped sequence number. Give each important report its own.
+		// Make leaveGap skip a separate sequence number for this important report. It normally skips only one number
+		// for a whole series of lost reports.
+		o.isGap = false
 	}
 	return errQueueFull
 }
@@ -109,7 +112,8 @@ func (o *outbox) leaveGap() {
 	}
 }
 
-// freeSlots drops the oldest reports that may be dropped. If there are none, it merges those of closed sessions.
+// freeSlots frees space in the queue by dropping the oldest unimportant reports. If there are none, it merges each
+// grant's "session closed" reports into a single report.
 func (o *outbox) freeSlots() error {
 	names, err := o.agentDir.List(storage.ReportDir)
 	if err != nil {
@@ -179,7 +183,8 @@ func (o *outbox) mergeClosed(names []string) error {
 // change.
 const mergedPrefix = "%d sessions of this grant closed"
 
-// mergedCount is how many closed sessions a report stands for.
+// mergedCount returns how many sessions a "session closed" report covers, given its Why text. That is 1 unless the
+// report was merged from several.
 func mergedCount(why string) int {
 	count := 0
 	if _, err := fmt.Sscanf(why, mergedPrefix, &count); err != nil {

@@ -5,8 +5,10 @@
 // numbers tells the brokers that a report is missing. The directory that holds the queue belongs to pam/storage. This
 // package never decides about access, and no access decision waits for it.
 //
-// Read reporter.go first. queue.go holds reports until outbox.go signs and saves them, and batches.go combines routine
-// ones. capacity.go and shares.go choose what to drop when the queue is full, send.go sets the order of sending, and
-// sums.go summarises reports beyond the daily budget. sudoruns.go, breakglass.go and leftovers.go each watch one source of
-// reports. breakglassacks.go finds the break-glass and console sessions that no broker has acknowledged.
+// Read reporter.go first. A report waits in memory (queue.go), may be combined with others (batches.go), is signed and
+// saved (outbox.go), and is finally sent (send.go). capacity.go and shares.go choose what to drop when the queue is
+// full. sums.go summarises the reports that exceed the host's daily limit.
+//
+// Three files watch the host for things to report: sudoruns.go, breakglass.go and leftovers.go. breakglassacks.go finds
+// the break-glass and console sessions that no broker has acknowledged.
 package report

@@ -22,10 +22,12 @@ import (
 // escapeWatcher finds processes that were started under a grant but have left its systemd unit, and so survive the
 // grant. Only root can move a process out.
 //
-// It looks for traces that root would have to remove deliberately. Either the process or its session leader was seen in
-// the unit during a periodic sample, or its environment has the holder's SUDO_UID or the grant's socket directory.
+// It recognises such a process by two traces, which root would have to remove deliberately. First, the watcher
+// regularly lists the unit's processes, and may have seen the process or its session leader there. Second, the
+// process's environment may contain the grant holder's uid in SUDO_UID, or the path of the grant's socket directory.
 //
-// A process started through systemd, cron or at(1) has no such trace. Its unit or job file is reported instead.
+// A process that was started through systemd, cron or at(1) has neither trace. In that case, the scan for changed files
+// reports the new unit or job file.
 type escapeWatcher struct {
 	agent  Agent
 	clock  clock.Clock
@@ -35,7 +37,7 @@ type escapeWatcher struct {
 	begun  clock.Event          // set whenever a session starts
 
 	mu   sync.Mutex                              // guards seen
-	seen map[broker.Stem]map[system.Process]bool // processes that were in the grant's unit at some sample
+	seen map[broker.Stem]map[system.Process]bool // for each grant, the processes that we have seen in its systemd unit
 }
 
 // samplePause is the time between two samples of the units.
@@ -147,8 +149,8 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 		}
 
 		group := w.cgroup(pid)
-		// Check the cgroup first. The later checks read the process's memory, which may be mapped from a file system
-		// that hangs.
+		// Rule out as many processes as possible by their cgroup first. The checks below read the process's memory,
+		// which can block if that memory is mapped from a hung file system.
 		if group == "" || w.endsWithGrant(group) {
 			continue
 		}
@@ -166,8 +168,9 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 	return items
 }
 
-// endsWithGrant reports whether a cgroup is inside a grant's unit, so that its processes will be killed when that grant
-// ends. Root could give any unit such a name, so it also checks that the agent really opened the grant.
+// endsWithGrant reports whether a cgroup is inside a grant's systemd unit, so that its processes will be killed when
+// that grant ends. Root could create a unit that only has the name of a grant's unit. So it also checks that the agent
+// really opened that grant.
 func (w *escapeWatcher) endsWithGrant(group string) bool {
 	return slices.ContainsFunc(strings.Split(group, "/"), func(part string) bool {
 		stem, err := broker.ParseUnit(part)
@@ -199,8 +202,8 @@ func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) stri
 	return ""
 }
 
-// cgroup returns the cgroup of a process in the hierarchies that systemd uses for units. If the process is in a
-// grant's unit in any of them, that one is returned.
+// cgroup returns the cgroup path of a process. systemd may use two hierarchies, cgroup v2 and v1's name=systemd. If
+// their paths differ, a path inside a grant's unit is preferred.
 func (w *escapeWatcher) cgroup(pid int) string {
 	// a process that has exited is in no cgroup
 	data, _ := w.readProc(pid, "cgroup")

@@ -7,8 +7,9 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// awaitPoll waits for the next poll of a loop that watches sessions, or until ctx ends. An idle loop wakes only
-// together with the agent's other loops, or when a session begins.
+// awaitPoll sleeps between two iterations of a polling loop, or until ctx ends. It normally waits for the given pause.
+// If isIdle is set, it waits for the slower pollPause tick, which the agent's other loops share. If a session begins
+// meanwhile, it switches back to the normal pause.
 func awaitPoll(ctx context.Context, c clock.Clock, pause time.Duration, isIdle bool, begun clock.Event) {
 	if isIdle {
 		select {

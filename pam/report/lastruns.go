@@ -34,8 +34,8 @@ func (r *sudoRuns) putEnd(grant broker.Stem, end statement.Report) {
 	r.out.Put(end)
 }
 
-// putSecondEnds updates the set of grants that have unreported sudo runs. For each ended grant that has none left, it
-// queues the final report that was held back (see secondEnd).
+// putSecondEnds recomputes which grants still have unreported sudo runs. Once all runs of an ended grant are reported,
+// it queues the final report that says that the grant's reports are complete (see secondEnd).
 func (r *sudoRuns) putSecondEnds() {
 	waiting := map[broker.Stem]bool{}
 	for _, s := range r.sessions {
@@ -64,8 +64,11 @@ func (r *sudoRuns) putSecondEnds() {
 // isWaiting reports whether a grant may have runs that are not reported yet. The caller holds mu.
 func (r *sudoRuns) isWaiting(grant broker.Stem) bool { return r.waiting[grant] || !r.behind.IsZero() }
 
-// finish is called when the agent stops. It reports all pending sudo runs and held-back grant ends, because a restart
-// would forget them. No more sessions can start, so it skips the usual waits by polling with a time in the future.
+// finish is called when the agent stops. It reports all pending sudo runs, and then the grant ends that were waiting
+// for them, because a restart would forget both.
+//
+// Log lines normally wait a few seconds for a matching session, but no more sessions can start now. So finish skips
+// that wait by passing pollAt a time in the future.
 func (r *sudoRuns) finish() {
 	r.pollAt(r.clock.Boot() + maxWait)   // report the lines that were already read
 	r.pollAt(r.clock.Boot() + 2*maxWait) // read and report the rest of sudo's log

@@ -24,9 +24,11 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// residueWatcher reports the changes that a grant leaves behind (its residue), by comparing scans of the host's
-// privileged files from before and after the grant. Scans run one at a time in a low-priority process, and a grant that
-// closes during one waits for the next. Only run writes to the directory of snapshots.
+// residueWatcher reports the changes that a grant leaves behind on the host (its residue). It finds them by comparing
+// scans of the host's privileged files from before and after the grant.
+//
+// Scans run one at a time, in a low-priority process. A grant that ends during a scan must wait for the next scan. Only
+// the run method writes to the directory of snapshots.
 type residueWatcher struct {
 	Config
 	out     *outbox
@@ -71,7 +73,7 @@ type baseline struct {
 	grant       *broker.Grant // nil until this agent process has opened the grant
 	reach       *reach
 	others      map[broker.Stem]*reach // what the holder of each overlapping grant could do
-	idleAtFirst bool                   // no session had started under the grant when the scan in First finished
+	idleAtFirst bool                   // the grant was still unused when the first scan after its start (b.First) finished
 }
 
 const (
@@ -93,7 +95,9 @@ const (
 func newResidueWatcher(c Config, out *outbox) *residueWatcher {
 	w := &residueWatcher{Config: c, out: out, escapes: newEscapeWatcher(c), wake: clock.NewEvent(), scanDue: true,
 		baselines: map[broker.Stem]*baseline{}, dirty: map[broker.Stem]bool{}, ended: map[broker.Stem]bool{}}
-	w.escapes.inUse = w.markUsed // catches sessions that began before the agent restarted
+	// Mark a grant as used whenever the escape watcher sees that it has sessions. This also covers sessions that began
+	// before the agent restarted.
+	w.escapes.inUse = w.markUsed
 	w.load()
 	return w
 }
@@ -115,8 +119,8 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	b := &baseline{Opened: w.Clock.Wall().UTC(), Boot: w.BootID, Since: int64(w.Clock.Boot()), Person: string(g.Person)}
 	b.grant = &g
 	b.Uids, b.Holder = w.uidsOf(g)
-	// A grant starts out as unused, unless it gives Unix groups. The holder could use those without any session,
-	// through a cron job.
+	// A new grant counts as unused until its first session. But a grant that gives Unix groups counts as used at once,
+	// because the holder's cron jobs could use those groups without any session.
 	b.reach = b.newReach(len(g.Groups) == 0)
 	b.others = map[broker.Stem]*reach{}
 
@@ -262,7 +266,7 @@ func (w *residueWatcher) load() {
 	w.standing = loadStanding(w.AgentDir)
 }
 
-// run scans whenever one is due, until ctx ends.
+// run scans the host's privileged files whenever w.due says that a scan is needed. It returns when ctx ends.
 func (w *residueWatcher) run(ctx context.Context) {
 	var pause time.Duration
 	for w.Clock.Sleep(ctx, max(pause, settlePause)) {
@@ -288,7 +292,8 @@ func (w *residueWatcher) due() bool {
 		w.Clock.Wall().Sub(w.last.At).Abs() > maxSnapshotAge
 }
 
-// compare runs one scan, and reports the changes left behind by the grants that ended before it.
+// compare runs one scan. For each grant that had ended when the scan began, it then reports the changes that the grant
+// left behind.
 func (w *residueWatcher) compare(ctx context.Context) {
 	w.mu.Lock()
 	ended := slices.Sorted(maps.Keys(w.ended)) // a grant that ends during this scan must wait for the next scan
@@ -468,7 +473,9 @@ func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err
 		return p, errors.New("there was no scan")
 	}
 	err = w.AgentDir.ReadJSON(&p, storage.PrivilegesDir, l.Hash+".print")
-	p.At = l.At // Scans with identical results share one file, so take the time from the reference and not from the file.
+	// The file does not have this scan's time, because all scans with identical results share one file. Take the time
+	// from l.
+	p.At = l.At
 	return p, err
 }
 

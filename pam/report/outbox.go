@@ -50,7 +50,8 @@ type outbox struct {
 
 	queueMu sync.Mutex // guards the fields below; never held during a write, so Put does not wait for the disk
 	queue   *queue     // nil while no report is queued
-	// inherited are the queues that a killed agent left. They are saved first.
+	// The unsaved reports of an earlier agent that was killed, as recovered from /run. They are saved before any new
+	// reports.
 	inherited []*queue
 	isSaving  bool // a Flush is in progress and has reports that are not saved yet
 
@@ -60,7 +61,7 @@ type outbox struct {
 	isGap   bool       // the last sequence number was skipped or has no saved report
 	shares  map[statement.Account]*share
 
-	unused atomic.Uint64 // a copy of sums.Unused that other goroutines can read
+	unused atomic.Uint64 // mirrors o.sums.Unused, which only the goroutine that runs Send may read
 
 	// Only the goroutine that runs Send uses the fields below.
 	sums       sums
@@ -172,8 +173,8 @@ func (o *outbox) Flush() {
 		if q.dropped > 0 {
 			o.log.Error("lost reports: they came faster than they could be saved, or the agent was killed while /run was full",
 				"at_least", q.dropped)
-			// Leave the gap before saving this queue. The queue may report a grant's end, after which the grant's
-			// reports would wrongly look complete.
+			// Skip a sequence number to show the loss, and do so before saving this queue. The queue may contain a
+			// grant's end. If brokers saw that end before the gap, the grant's reports would wrongly look complete.
 			o.skipNumber()
 		}
 		o.saveQueue(q)
@@ -241,7 +242,7 @@ func (o *outbox) writeUnlessFull(report statement.Report, coming int) error {
 	return o.writeSingle(report, coming)
 }
 
-// writeSingle completes and writes a report that is not part of a batch.
+// writeSingle fills in the header of a report that is not part of a batch, and then numbers, signs and saves it.
 func (o *outbox) writeSingle(report statement.Report, coming int) error {
 	report, err := o.completed(report)
 	if err != nil {

@@ -10,22 +10,24 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Reports wait in memory for up to a second before they are signed and saved. So that killing the agent loses none,
-// each is also appended to a file in /run, the queue's copy. Just before a report is saved, the sequence number that it
-// will get is appended too. A restarted agent compares those numbers with the last number that was really used, and so
-// knows which reports it still has to save.
+// Reports wait in memory for up to a second before they are signed and saved. Each is also appended to a backup file in
+// /run (queue.copy), so that none is lost if the agent is killed.
+//
+// Just before a report is saved, its future sequence number is appended to the backup too. A restarted agent compares
+// those numbers with the last number that was really used. That tells it which reports in the backup it still has to
+// save.
 
 // queue holds unsigned reports that will be saved together.
 type queue struct {
 	reports   []statement.Report
-	positions []int // the position of each report in the queue's copy in /run
+	positions []int // for each report, its index among the reports in the backup file in /run
 	dropped   int   // the number of reports lost
 	copy      *storage.QueueCopy
 }
 
-// queueLine is one line of a queue's backup file in /run. It holds either a Report, or the sequence Number that is
-// about to be given to the reports at Positions in that file. A later line with the same Number overrides an earlier
-// one.
+// queueLine is one line of a queue's backup file in /run. There are two kinds of lines. The first holds only a report.
+// The second says that a sequence number (Number) is about to be given to some reports, identified by their indexes in
+// the file (Positions). If several lines have the same Number, the last one wins.
 type queueLine struct {
 	Report    *statement.Report `json:"report,omitzero"`
 	Number    uint64            `json:"number,omitzero"`
@@ -62,8 +64,9 @@ func inheritQueues(agentDir *storage.AgentDir) (queues []*queue) {
 	for _, c := range agentDir.QueueCopies() {
 		q, unused := parseQueue(c.Read(), agentDir.LastSequence())
 		q.copy = c
-		// The killed agent noted these sequence numbers but never used them, so cancel them. Other reports may get them
-		// now, and after another restart this queue's reports would wrongly look saved.
+		// The killed agent assigned these sequence numbers in the backup file, but never used them. Cancel each
+		// assignment by appending a line without positions. Otherwise, once other reports have used the numbers,
+		// another restart would wrongly conclude that this queue's reports were saved.
 		for _, number := range unused {
 			q.note(queueLine{Number: number})
 		}
@@ -72,9 +75,9 @@ func inheritQueues(agentDir *storage.AgentDir) (queues []*queue) {
 	return queues
 }
 
-// parseQueue parses a queue's backup file, and returns the reports that were never saved. A report was saved if the
-// file gives it a sequence number of at most lastUsed. The second result lists the file's higher numbers, which were
-// never used.
+// parseQueue parses a queue's backup file, and returns in q the reports that were never saved. A report counts as saved
+// if the file assigns it a sequence number no higher than lastUsed. Any higher numbers in the file were assigned but
+// never used, and are returned in unused.
 func parseQueue(data []byte, lastUsed uint64) (q *queue, unused []uint64) {
 	q = &queue{}
 	if len(data) == 0 {

@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// recordingNumber reads a number in the base 36 that sudo uses: 00000Z comes before 000010, whose directory is
-// 00/00/10.
+// recordingNumber parses the sequence number of one of sudo's I/O logs. sudo counts in base 36, so 00000Z is followed
+// by 000010. It also accepts the log's directory name, such as 00/00/10.
 func recordingNumber(text string) (uint64, error) {
 	return strconv.ParseUint(strings.ReplaceAll(strings.TrimSpace(text), "/", ""), 36, 63)
 }
@@ -37,8 +37,10 @@ func (f BreakglassFiles) recordingDirs(after, last uint64) (dirs []string, err e
 	return dirs, err
 }
 
-// recordings returns a report item for each of sudo's recordings with a number in (after, last]. If last is 0, the
-// range ends at the newest. A recording is a directory, and its hash is the one that `cat PATH/* | sha256sum` prints.
+// recordings returns a report item with the directory and hash of each of sudo's I/O logs whose number n satisfies
+// after < n <= last. If last is 0, it goes up to the newest log.
+//
+// To reproduce a hash, run `cat DIRECTORY/* | sha256sum`.
 func (f BreakglassFiles) recordings(after, last uint64) []string {
 	if last == 0 {
 		text, _ := os.ReadFile(filepath.Join(f.Recordings, "seq"))

@@ -47,8 +47,9 @@ type refusalLimiter struct {
 
 // allow reports whether a refusal may be reported now, and if so counts it.
 //
-// sshd asks several times per login, and the grant is not always known. So a refusal without a grant counts as a repeat
-// of the same refusal with a grant. Refusals under different grants are reported separately.
+// sshd asks the agent several times per login, so one login can cause several refusals, and not all of them name the
+// grant. A refusal without a grant is therefore suppressed if the same account and reason were recently seen with any
+// grant. Refusals that name different grants are reported separately.
 func (l *refusalLimiter) allow(account statement.Account, grant broker.Stem, why string) bool {
 	key := string(account) + "\x00" + why
 	isRepeat := l.same.Recently(key, refusalPause)

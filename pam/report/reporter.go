@@ -23,11 +23,12 @@ import (
 type Host interface {
 	// NewHead returns the header for a new signed message from this host.
 	NewHead(kind statement.Kind, life statement.Seconds) (statement.Head, error)
-	// SeenAuditLog returns the newest audit log head that this host has verified, and the newest epoch that it knows.
+	// SeenAuditLog returns the size and root hash of the audit log, as this host last verified them. It also returns
+	// the newest epoch that the host knows. The epoch increases each time that the brokers are restored from a backup.
 	SeenAuditLog() (statement.LogHead, uint64)
 	// IsRemoved reports whether an operator removed the host: then no broker accepts its reports.
 	IsRemoved() bool
-	// AccountOf returns the own account of a grant's holder; "" for a grant that is not known.
+	// AccountOf returns the personal Unix account of the user who holds a grant, or "" if the grant is unknown.
 	AccountOf(grant string) statement.Account
 	// BrokerRules returns the brokers' rules version, which says what features they support (see broker/feature). It
 	// returns 0 until the version is known.
@@ -36,13 +37,14 @@ type Host interface {
 	HasDailyBudget() bool
 }
 
-// Agent is the agent's state that Run and Watch need.
+// Agent gives Reporter.Run and Reporter.Watch access to the agent's current state.
 type Agent interface {
 	Policy() *policy.Document
 	IsEnforcing() bool
-	// SudoGrantOf returns the grant under which an account could run sudo at a time.
+	// SudoGrantOf returns the grant that allowed the account to run sudo at the given time, if there was one.
 	SudoGrantOf(account string, at statement.Time) (broker.Stem, bool)
-	// SudoLogsRuns reports whether sudo writes what runs under grants to Config.SudoLog.
+	// SudoLogsRuns reports whether sudo is configured to write its log of commands under grants to the file
+	// Config.SudoLog.
 	SudoLogsRuns() bool
 	// UnitsWithSessions returns the cgroups of the grants that have sessions.
 	UnitsWithSessions() map[broker.Stem]system.Cgroup
@@ -51,8 +53,9 @@ type Agent interface {
 	HasWindowFile(broker.Stem) bool
 }
 
-// Config holds a Reporter's dependencies. The fields up to Log are required. Those after RunDir configure sources of
-// reports, and a source whose field is empty is not watched.
+// Config holds a Reporter's dependencies. Host, Identity, AgentDir, Clock and Log are required. SudoLog,
+// BreakglassFiles, RefusedCustodians and Scan each enable one source of reports, which is not watched if the field is
+// left empty.
 type Config struct {
 	Host     Host
 	Identity crypto.Signer
@@ -72,10 +75,11 @@ type Config struct {
 	// RefusedCustodians returns the logins to breakglass that sshd refused since the last call.
 	RefusedCustodians func(ctx context.Context) ([]string, error)
 
-	// Scan lists what is privileged on the machine, in a process of its own. It needs BootID, Lookup and Accepted.
+	// Scan scans the machine for privileged files and accounts, in a separate process. If Scan is set, the fields
+	// BootID, Lookup and Accepted must be set too.
 	Scan     func(ctx context.Context) (privileges.Scan, error)
 	Lookup   func(account statement.Account) (uid uint32, err error)
-	Accepted func() []hostprivileges.Privilege // the findings that root accepts
+	Accepted func() []hostprivileges.Privilege // the doctor findings that root has accepted in host.yaml
 }
 
 // Reporter creates reports from the agent's calls and from the sources that it watches itself. Only Flush and Send wait
@@ -112,7 +116,8 @@ func (r *Reporter) Run(ctx context.Context, a Agent) {
 	r.Flush()
 }
 
-// Close saves what is left, and tells the next agent that nothing is lost. Call it when nothing reports any more.
+// Close saves the remaining reports and records a clean stop, so that the next agent knows that none were lost. Call it
+// only after everything that creates reports has stopped.
 func (r *Reporter) Close() {
 	r.Flush()
 	r.agentDir.EndReports()
@@ -169,8 +174,9 @@ func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, proc
 // levelAlert is the log level for events that need immediate attention. It maps to journald's alert priority.
 const levelAlert = slog.LevelError + 4
 
-// GrantOpening writes an alert to the journal if the grant raises one. The agent calls it before
-// anything can start, so no broker can keep the line out of the journal.
+// GrantOpening logs an alert to the system journal if the grant is of a kind that raises alerts, such as an emergency
+// grant without approval. The agent calls it before any session can start under the grant. The alert is written
+// locally, so no broker can suppress it.
 func (r *Reporter) GrantOpening(g broker.Grant, under *policy.Document) {
 	if g.RaisesAlarm(under) {
 		r.log.Log(context.Background(), levelAlert, "A GRANT WAS ACTIVATED WITHOUT APPROVAL", "grant", g.ID, "person", g.Person,

@@ -21,28 +21,31 @@ import (
 // Brokers accept ten reports a second from a host. They require increasing sequence numbers, and raise an alert if a
 // number is missing. To let urgent reports overtake a backlog, a report gets its final number only when it is sent.
 //
-// Each file is named after the number that its report got when it was written. When a report is sent, it is signed
-// again with the lowest unused number. For example, if files 5, 6 and 7 are waiting and 7 is urgent, then 7 is sent as
-// 5, 5 as 6, and 6 as 7. File 7 stays behind as a placeholder until its number is used. So with P placeholders, the
-// next number is that of the (P+1)th file. Brokers see a gap only if a report was really dropped, or its file removed.
+// Each file is named after the provisional number that its report got when it was saved. When a report is sent, it is
+// signed again with the lowest number that has not been sent yet. For example, if files 5, 6 and 7 are waiting and 7 is
+// urgent, then 7 is sent as 5, 5 as 6, and 6 as 7.
 //
-// If a broker's answer is lost, the report must be sent again before any other, with the same number. That gives the
-// same bytes, which brokers count once. The report to resend is always known: it is the summary that sums.go is
-// sending, or the file marked as overtaking, or else the first file.
+// File 7 stays in the queue as a placeholder until the number 7 has been sent. So if there are P placeholders, the next
+// number to send is the one in the name of file P+1 in the queue. Brokers see a gap only if a report was really
+// dropped, or its file removed.
+//
+// If a broker's answer is lost, that report must be resent before any other, with the same number. The bytes are then
+// identical, so brokers recognise the duplicate. We always know which report to resend. It is the summary in
+// sums.Sending if there is one, otherwise the file marked as overtaking, and otherwise the first file.
 //
 // Readers of the audit log assume that a grant's reports are complete once they see its end or any later report. So an
 // overtaking report carries a mark that says it is out of order. If it reports the end of a grant, that end is reported
 // a second time, after all waiting reports.
 
-// Marks in the name of a report's file, between its number and ".json".
+// Suffixes in the name of a report's file, which record its properties. An example is 0000000000000007-urgent.json.
 const (
 	markUrgent      = "-urgent"
 	markEnd         = "-end"        // the end of a grant, or of a break-glass or console session
 	markKept        = "-kept"       // the report is never dropped when the queue is full
-	markBatch       = "-batch"      // followed by the number of slots that the batch takes
+	markBatch       = "-batch"      // a batch; followed by how much of the queue's capacity it uses, as in -batch3
 	markPart        = "-part"       // followed by the number of the batch that the report was split from
 	markOvertaking  = "-overtaking" // the report is being sent ahead of earlier reports
-	markPlaceholder = "-sent"       // the report was already sent, ahead of earlier reports
+	markPlaceholder = "-sent"       // the report was sent early; the file remains only to reserve its number
 )
 
 // isUrgent reports whether a user is waiting for a report, or it raises an alert.
@@ -134,8 +137,9 @@ func (o *outbox) nextNumber(l listing) uint64 {
 // have the host's reports up to this number. It counts the reports of earlier agents too, and those that were lost or
 // refused.
 func (o *outbox) LastNumber() uint64 {
-	// Both counters only grow while reports are being summarised. Load the one that we subtract first, so that a race
-	// cannot make the result too low.
+	// The result is the last assigned number, minus the numbers that were never sent because their reports were
+	// summarised. Both values can grow concurrently. Load o.unused first, so that a race cannot make the result too
+	// low.
 	unused := o.unused.Load()
 	return max(o.agentDir.CachedSequence(), unused) - unused
 }
@@ -155,16 +159,16 @@ func (o *outbox) list() (listing, error) {
 	return l, err
 }
 
-// leastOvertaken is the smallest backlog that an urgent report overtakes. A smaller backlog is sent in about a second
-// anyway, so the audit log normally stays in chronological order.
+// leastOvertaken is how many reports must be waiting ahead of an urgent report before it jumps the queue. Fewer reports
+// are sent in about a second anyway, and waiting for them keeps the audit log in chronological order.
 //
-// As an exception, an urgent report overtakes even a single batch, because brokers may delay a batch for seconds. That
-// exception does not apply to the end of a grant or session, which would have to be sent twice if it overtook anything.
+// An urgent report also jumps the queue if just one batch is ahead of it, because brokers may take seconds to accept a
+// batch. But the end of a grant or session does not use this exception, because it would then have to be sent twice.
 const leastOvertaken = 10
 
-// next returns the index of the file to send next. A report that is already marked as overtaking comes first. Next
-// comes an urgent report that is stuck behind a backlog, but only if mayOvertake is set. After that come the parts of a
-// split batch, and finally the oldest file.
+// next returns the index of the file to send next. Its first choice is a report that we have already begun to send out
+// of order (markOvertaking). The second, only if mayOvertake is set, is an urgent report that is stuck behind a
+// backlog. The third is a report that was split out of a batch. Otherwise it picks the oldest file.
 func (l listing) next(mayOvertake bool) int {
 	urgent := -1
 	part := 0
@@ -203,7 +207,7 @@ const (
 // time.
 func (o *outbox) Send(ctx context.Context, submit func(context.Context, statement.Proof) error) {
 	pauses := backoff.Pauses{First: firstSendPause, Max: maxSendPause}
-	pauses.Next() // skip the shortest pause, which is used only right after a report
+	pauses.Next() // start at the second backoff step; the first is only for right after a report was saved or sent
 	for {
 		taken := false
 		err := o.sendAll(ctx, func(ctx context.Context, p statement.Proof) error {
@@ -219,8 +223,8 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 		}
 
 		wait := o.clock.After
-		// If all reports are sent, the exact pause does not matter. Tick wakes this loop together with the agent's
-		// other loops, which is cheaper.
+		// If everything was sent, the length of the pause does not matter. Then use clock.Tick, which is cheaper
+		// because it wakes all of the agent's loops at the same moment.
 		if err == nil {
 			wait = o.clock.Tick
 		}
@@ -234,8 +238,9 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 	}
 }
 
-// sendAll submits every report in the state directory: the urgent ones first, and each kind in order. It sets aside a report that
-// the broker refuses, and stops at one that the broker cannot take now.
+// sendAll submits every report in the state directory, oldest first, except that urgent reports may overtake the
+// others. If the broker refuses a report permanently, sendAll moves it out of the queue and continues. After a
+// temporary failure, it stops.
 func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
 	l, err := o.list()
 	for answered := false; err == nil; {
@@ -272,7 +277,8 @@ func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, state
 // the reports were renumbered.
 var errChanged = errors.New("the queue of reports has changed")
 
-// sendNext sends the report at a position of the listing, and takes it out of the listing once a broker has answered.
+// sendNext sends the report l.files[at]. Once a broker has answered, it removes the report from l, or leaves a
+// placeholder if the report was sent out of order.
 func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	submit func(context.Context, statement.Proof) error) error {
 	name := l.files[at]
@@ -324,12 +330,12 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	return nil
 }
 
-// renumber gives all waiting reports much higher sequence numbers, because the brokers have already seen the number
-// that we tried. It returns errChanged if it succeeds.
+// renumber is called when the brokers refuse a report because its sequence number has been used before. It gives all
+// waiting reports much higher numbers, and returns errChanged if that succeeds.
 //
-// This happens when the host has forgotten numbers that it used, because its disk was never writable during an earlier
-// boot, or because it was restored from a snapshot. We cannot know which reports were made in that time, so the skipped
-// numbers deliberately show as a gap.
+// A host can forget numbers that it has used in two ways. Its disk may have been unwritable for a whole earlier boot,
+// or the machine may have been restored from a snapshot. We cannot know which reports were created in the forgotten
+// period, so the skipped numbers deliberately show as a gap.
 func (o *outbox) renumber(refused error) error {
 	o.log.Warn("the brokers have seen this host's next report number already; the audit log will show a gap", "error", refused)
 	o.filesMu.Lock()
@@ -337,9 +343,9 @@ func (o *outbox) renumber(refused error) error {
 
 	skip := uint64(storage.UnknownNumbers)
 	if o.renumbered > 0 {
-		// We have skipped ahead once, and the brokers had seen that number too. The machine's snapshot must be old, or
-		// was restored before. Jump to the Unix time in milliseconds, which grows faster than any host's sequence
-		// numbers.
+		// We have already skipped ahead once, and that was not far enough. The machine must have been restored from an
+		// old snapshot, or from the same snapshot more than once. Use the Unix time in milliseconds as the next number,
+		// because it grows faster than any host's sequence numbers.
 		last := o.agentDir.LastSequence()
 		skip = max(last+skip, uint64(o.clock.Wall().UnixMilli())) - last
 	}
@@ -363,7 +369,9 @@ func (o *outbox) saveSecondEnd(name file) error {
 	if err != nil || end.What != statement.GrantEnded {
 		return nil // a read error is handled when the file is sent
 	}
-	if end.IsEndAhead() { // sudoRuns.putEnd has marked this report, and will queue the second report itself
+	// If the report is already marked as preceding some of the grant's sudo runs, sudoRuns queues the second report
+	// itself (see putEnd).
+	if end.IsEndAhead() {
 		return nil
 	}
 
@@ -396,7 +404,7 @@ func (o *outbox) submitAs(ctx context.Context, name file, number uint64,
 	return submit(ctx, proof)
 }
 
-// signedAs returns the report in a file, signed with a number.
+// signedAs reads the report from the named file, and returns it signed with the given sequence number.
 func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	report, err := o.read(string(name))
 	if err != nil {
@@ -407,8 +415,8 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	}
 
 	report.Sequence = number
-	// Tell readers of the audit log that an urgent report is out of order. The parts of a split batch are also marked
-	// as overtaking, but they arrive in their original order, and so need no such note.
+	// If an urgent report overtakes others, say so in the report, for readers of the audit log. Checking markOvertaking
+	// is not enough, because the reports from a split batch have it too, although they arrive in their original order.
 	if name.has(markOvertaking) && name.has(markUrgent) {
 		if report.What == statement.GrantEnded && !report.IsAhead() {
 			report.Why += statement.WhyAhead
@@ -440,7 +448,8 @@ func (o *outbox) removeFile(name file) {
 	o.count = max(0, o.count-name.slots())
 }
 
-// setAside saves a report that a broker refused, up to maxRefused.
+// setAside removes a report that a broker refused from the queue. It keeps the file in storage.AsideDir for inspection,
+// unless that directory already has maxRefused files.
 func (o *outbox) setAside(name file, refused error) {
 	o.filesMu.Lock()
 	aside, err := o.agentDir.List(storage.AsideDir)

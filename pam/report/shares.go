@@ -10,15 +10,16 @@ import (
 // Once the queue of reports is three quarters full, each user may fill only an eighth of the remaining quarter. This
 // keeps one user's sudo runs from crowding out the reports about other users.
 
-// share counts the reports about one user that were queued since the queue became three quarters full.
+// share tracks how much of a nearly full queue one user has used. It counts only the reports that were added after the
+// queue became three quarters full.
 type share struct {
 	routine, closed int
 	dropping        bool // the dropping of this user's reports has been logged
 }
 
-// checkShare applies the per-user limit while the queue is nearly full. Over that limit, it refuses a routine report
-// about the user. A "session closed" report is not refused; the queued ones are merged to free space instead. The
-// caller holds filesMu.
+// checkShare limits how many reports about one user are added while the queue is nearly full. Once the user is over the
+// limit, it returns an error for their routine reports. A "session closed" report is still accepted, but the queued
+// reports of that kind are merged to free space. The caller holds filesMu.
 func (o *outbox) checkShare(report statement.Report) error {
 	size := o.maxWaiting / 32
 	if o.count < o.maxWaiting*3/4 || size == 0 {

@@ -9,11 +9,11 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// reportedPrivileges remembers the last report about privileges that exist without a grant. Its Since field has the
-// time from which each privilege is known to have existed.
+// reportedPrivileges is the saved content of the last report about privileges that exist without a grant. The Since map
+// gives, for each privilege, the earliest time at which it is known to have existed.
 type reportedPrivileges struct {
 	Reported []string                  `json:"told"` // the reported privileges, without their times
-	At       statement.Time            `json:"at"`   // when the report was made; 0 if never
+	At       statement.Time            `json:"at"`   // when the privileges were last reported; 0 if they never were
 	Since    map[string]statement.Time `json:"since"`
 }
 

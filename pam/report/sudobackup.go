@@ -9,8 +9,9 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// sudo's log is in /run, so that sudo never waits for a disk. Its lines wait there for some seconds before they are
-// reported. Each poll saves them in the state directory, so that a power cut does not lose them.
+// sudo's log is in /run, so that sudo never has to wait for a disk. A line stays in that log for a few seconds before
+// it is reported, and a power cut in that time would lose it. So each poll backs up the unreported lines to the state
+// directory.
 
 // maxBackup is how many bytes of sudo's log are copied to disk, enough for a few hundred runs. A power cut loses any
 // lines beyond that. The loss is not silent, because brokers see a gap in the report numbers after every power cut.

@@ -26,14 +26,15 @@ import (
 // the agent started.
 //
 // sudo's log has no pids, so the pairing is a heuristic. The line and the session must have the same caller and target
-// account, and the session must have been requested before the line was written. The session's sudo command line must
-// also end with the logged command. That does not hold for sudo -i and -s, which are paired by time.
+// account, and the session must have been requested before the line was written. In addition, the command line of the
+// session's sudo process must end with the logged command. Runs of sudo -i and sudo -s fail that last test, so they are
+// paired by time.
 //
-// A wrong pairing can only swap runs with the same caller and target account, and those are under the same grants. Each
-// line is still reported once, in the order in which the sessions were requested.
+// A wrong pairing does little harm. It can only swap two runs with the same caller and target account, and such runs
+// belong to the same grants. Each line is still reported once, in the order in which the sessions were requested.
 //
-// A session without a line is reported with the command as it was typed. This applies to all sessions on a host where
-// sudo cannot write our log, or writes an administrator's log instead.
+// If no line matches a session, we report the command as the user typed it. That happens for every session if the
+// host's sudo cannot write our log, or if an administrator has configured a different log.
 type sudoRuns struct {
 	out     *outbox
 	agent   Agent
@@ -42,11 +43,12 @@ type sudoRuns struct {
 	file    sudolog.Log
 	begun   clock.Event // set whenever a session starts
 
-	mu      sync.Mutex           // guards the next four fields, and is never held for long: a sudo run waits for it
+	mu      sync.Mutex           // guards the next four fields; hold it only briefly, because it delays the start of sudo runs
 	started []*system.Session    // sessions started since the last poll
-	waiting map[broker.Stem]bool // the grants of the sessions whose commands are not reported yet
-	ends    []secondEnd          // repeated reports of grant ends, waiting for their sudo runs; see lastruns.go
-	// Set to the agent's start time if sudo's log had unread lines then; reset to zero once those lines are reported.
+	waiting map[broker.Stem]bool // the grants that still have unreported sudo runs
+	ends    []secondEnd          // final reports of ended grants, held until their sudo runs are reported; see lastruns.go
+	// If the previous agent left unread lines in sudo's log, this is the time at which the current agent started. It is
+	// zero once all those lines have been reported.
 	behind time.Time
 
 	// Only the run method uses the fields below.
@@ -54,7 +56,7 @@ type sudoRuns struct {
 	typed    []*system.Session // the last maxTyped sessions that were reported without a log line
 	lines    []logLine         // log lines not yet matched to a session
 	runs     []matchedRun      // the last maxRuns matched sudo runs
-	taken    []byte            // the content of file.Taken, kept until all of its lines are reported
+	taken    []byte            // the log text that r.file.Take returned, until all its lines are reported
 	backup   []byte            // the unreported log lines as last saved to disk; see sudobackup.go
 }
 
@@ -77,18 +79,20 @@ const (
 
 // Time limits for matching sudo's log lines with sessions.
 const (
-	// minWait is how long a log line waits before it is paired with a session. sudo writes the line before the command
-	// starts, so the right session may not exist yet, and we could pick another run's. Lines and sessions are then
-	// paired oldest first, which gives the most pairs.
+	// minWait is how long we hold a log line before we try to pair it with a session. sudo writes the line before the
+	// command starts, so the line's own session may not exist yet. Pairing at once could pick the session of another
+	// run. After the wait, we pair the oldest lines and sessions first, which leaves the fewest unmatched.
 	minWait = 2 * time.Second
-	// maxWait is how long a log line waits for a matching session before it is reported without one. No further lines
-	// are read meanwhile, so a session must wait longer for its line: up to maxSessionWait.
+	// maxWait is how long a log line may wait for a matching session before it is reported alone. maxSessionWait is the
+	// same limit for a session that waits for its line. It is longer because no new lines are read while earlier lines
+	// are waiting.
 	maxWait        = 5 * time.Second
 	maxSessionWait = 4 * maxWait
-	// clockSlack is how much sudo's and the agent's clock readings may differ.
+	// clockSlack is the tolerance when comparing a timestamp from sudo with one from the agent.
 	//
-	// lateSlack is how long after its log line a session may be requested. Normally the session comes first, in PAM's
-	// account phase. But if the agent had no capacity then, sudo requests it later, in open_session.
+	// lateSlack is how much newer than a log line its session may be. Normally the session is older, because sudo
+	// requests it in PAM's account phase, before logging. But if the agent was overloaded then, sudo requests the
+	// session later, in open_session.
 	clockSlack = 10 * time.Millisecond
 	lateSlack  = time.Second
 	// maxSessions is how many sessions may wait for their line.
@@ -254,17 +258,20 @@ const (
 	unlogged = "as typed: sudo's log does not have this run"
 )
 
-// matchRule says which sessions fit a line.
+// matchRule is one set of conditions under which a line of sudo's log may be paired with a session.
 type matchRule struct {
 	after   time.Duration // how long a log line must have waited before this rule applies
 	isTyped bool          // sudo's command line in the session must end with the logged command and arguments
-	early   time.Duration // the session may be at most this much older than the start time in the log line; 0 means no limit
+	early   time.Duration // how long before sudo's logged start time the session may have been requested; 0 for no limit
 }
 
-// matchRules are tried in this order, each for all lines that have waited long enough.
+// matchRules are the rules for pairing log lines with sessions, strictest first. Each rule is tried on all lines that
+// have waited long enough, before the next rule is tried on any.
 var matchRules = []matchRule{
 	{minWait, true, clockSlack},
-	{minWait, true, 0}, // Allow an older session, because sudo 1.9.16 logs a start time from after it requested the session.
+	// Accept a session that is older than the logged start time. sudo 1.9.16 takes that time only after it has
+	// requested the session.
+	{minWait, true, 0},
 	{minWait, false, clockSlack},
 	{maxWait, false, maxWait},
 }
@@ -304,15 +311,16 @@ func (r *sudoRuns) reportMatched(l logLine, rule matchRule) bool {
 	return i >= 0
 }
 
-// noteMatch remembers a run for the lines of its sub-commands.
+// noteMatch remembers that log line l belongs to session s. If sudo later logs programs that this command started,
+// those lines are attributed to the same session.
 func (r *sudoRuns) noteMatch(l logLine, s *system.Session) {
 	l.Argv = "" // Argv can be long, and is not needed any more
 	r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.Entry, *s})
 }
 
-// wasReportedAsTyped reports whether a log line came too late, so that its run was already reported from sudo's command
-// line. That happens when the file system was full. The matching session is then forgotten, so that it cannot hide a
-// second line.
+// wasReportedAsTyped reports whether a log line belongs to a run that we have already reported without it, using the
+// command as it was typed. A line can arrive that late if the log's file system was full. On a match, the session is
+// removed from r.typed, so that it cannot suppress the line of another run too.
 func (r *sudoRuns) wasReportedAsTyped(l logLine) bool {
 	for i, s := range r.typed {
 		if !l.mayBeOf(s) || s.Asked < l.Started.Add(-maxWait).UnixNano() {
@@ -355,9 +363,11 @@ func (r *sudoRuns) report(s system.Session, command, why string) {
 	r.out.Put(ran)
 }
 
-// reportUnmatched reports a log line that matches no session. Either the session started before the agent did, or the
-// run belongs to no grant. Older brokers reject a run without a grant, so for them it skips a sequence number instead,
-// which shows that a report is missing.
+// reportUnmatched reports a line of sudo's log that matches no session. Either the session started before the agent
+// did, or the run belongs to no grant.
+//
+// Older brokers reject the report of a run without a grant. With such brokers, we skip a sequence number instead, so
+// that they at least see that a report is missing.
 func (r *sudoRuns) reportUnmatched(l logLine) {
 	stem, found := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	as, err := statement.ParseAccount(l.RunAs)

@@ -15,23 +15,24 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// The policy can limit how many reports a host sends per day. Beyond that budget, brokers refuse reports of sessions
-// and sudo runs, and the refused sequence number stays free.
+// The policy can limit how many reports a host sends per day. Once that budget is used up, brokers refuse reports of
+// sessions and sudo runs. A refused report does not use up its sequence number.
 //
 // The host then counts each refused report in a summary for its grant, which the code calls a sum. It sends a grant's
 // first summary at once, so that readers of the audit log know that details are missing. Later summaries are at least
-// sumPause apart. The host still tries to send every report first, because only the brokers know when the budget
-// resets.
+// sumPause apart.
+//
+// The host summarises a report only after trying to send it, because only the brokers know when the budget resets.
 
 const sumPause = 5 * 60 // minimum number of seconds between two summaries for the same grant
 
-// sums holds the summaries of reports that exceeded the budget. Only the goroutine of Send uses it, and each change is
-// saved before it takes effect.
+// sums holds the summaries of the reports that brokers refused because of the host's daily limit. Only the goroutine
+// that runs outbox.Send uses it. Each change is written to the state directory before it is applied in memory.
 type sums struct {
 	// Unused counts the sequence numbers that were never sent, because their reports went into a summary. Each later
 	// report's number is lowered by this amount. Brokers thus see consecutive numbers, unless a report was really lost.
 	Unused uint64     `json:"unused"`
-	Added  uint64     `json:"added"` // the sequence number of the last report summarised, whose file may still exist
+	Added  uint64     `json:"added"` // the number of the report that was summarised last, so that it is not counted twice
 	Grants []grantSum `json:"grants,omitempty"`
 	// A signed summary that no broker has answered yet; it must be sent before any other report.
 	Sending *statement.Proof `json:"sending,omitzero"`
@@ -47,7 +48,8 @@ type grantSum struct {
 
 func (g grantSum) isDue(now statement.Time) bool { return now < g.Sent || now >= g.Sent.Add(sumPause) }
 
-// loadSums reads the saved summaries. If the file is damaged, it returns none, and the brokers see a gap.
+// loadSums reads the saved summaries of reports that exceeded the daily limit. If the file is damaged, the summaries
+// are lost, and brokers see that as a gap in the sequence numbers.
 func loadSums(s *storage.AgentDir) (all sums) {
 	err := s.ReadJSON(&all, storage.SumsFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -144,15 +146,16 @@ func (s sums) hasDue(now statement.Time) bool {
 	return slices.ContainsFunc(s.Grants, func(g grantSum) bool { return g.isDue(now) })
 }
 
-// sendSum sends the summary in Sending. If the brokers refuse it, it is dropped and leaves a gap.
+// sendSum sends the pending summary, o.sums.Sending. If the brokers refuse it, it is discarded, which leaves a gap in
+// the sequence numbers.
 func (o *outbox) sendSum(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
 	switch err := submit(ctx, *o.sums.Sending); {
 	case broker.KindOf(err) == broker.Unavailable || (err != nil && ctx.Err() != nil):
 		return err
 	case err != nil:
 		o.log.Warn("the broker refused a summary of reports; it is not sent again", "error", err)
-		// Conflict means that the brokers already have a report with this number. Skip ahead to leave a gap. If they
-		// accepted the very next number, nobody would notice that the summary was lost.
+		// Conflict means that the brokers already have another report with this summary's number. Continuing with the
+		// next number would then show no gap, and nobody would notice that the summary was lost. So skip ahead.
 		if broker.KindOf(err) == broker.Conflict {
 			return errors.Join(o.forgetSending(), o.renumber(err))
 		}

@@ -17,7 +17,8 @@ type reach struct {
 	idle bool // it is certain that no login and no sudo run has started under the grant
 }
 
-// covers reports whether the holder may have made a change.
+// covers reports whether the grant's holder could have made change c. That requires that the grant was used, and that
+// it gave enough access.
 func (r *reach) covers(c privileges.Change) bool { return !r.idle && c.IsPossibleFor(r.uids) }
 
 func (b *baseline) newReach(idle bool) *reach {
@@ -25,11 +26,14 @@ func (b *baseline) newReach(idle bool) *reach {
 }
 
 // noteWaysToRoot finds the accounts that can become root without a grant, through their own sudo rule or a group such
-// as docker. The holder of a grant for such an account could have made any change, like root. That is never undone for
-// the grant, because the holder could have removed the privilege before a later scan.
+// as docker. A grant for such an account is from then on treated as a grant for root, whose holder could have made any
+// change.
+//
+// This stays so even if a later scan no longer finds the privilege, because the holder could have used it and then
+// removed it.
 func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 	if !found.Enforcing {
-		return // in observe mode, every holder is a suspect for every change anyway
+		return // a host that does not enforce grants already assumes that any holder could have made any change
 	}
 
 	var asRoot []uint32
@@ -52,8 +56,8 @@ func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 	}
 }
 
-// widenToRoot treats the grant as giving root if it gives any account in asRoot, the accounts that can become root. It
-// reports whether that changed the baseline.
+// widenToRoot adds root to the uids that the grant gives, if one of those uids can become root. Pass the uids that can
+// become root in asRoot. It reports whether b changed.
 func (b *baseline) widenToRoot(asRoot []uint32) bool {
 	if slices.Contains(b.Uids, 0) || !slices.ContainsFunc(b.Uids, func(uid uint32) bool { return slices.Contains(asRoot, uid) }) {
 		return false
@@ -63,7 +67,8 @@ func (b *baseline) widenToRoot(asRoot []uint32) bool {
 	return true
 }
 
-// markUsed notes that grants have a session.
+// markUsed records that a session has started under each of the grants. From then on, changes on the host may be
+// attributed to their holders.
 func (w *residueWatcher) markUsed(stems ...broker.Stem) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -74,14 +79,16 @@ func (w *residueWatcher) markUsed(stems ...broker.Stem) {
 	}
 }
 
-// idleFile lists the grants that had never had a session when the agent stopped. Their holders are not blamed for
-// changes.
+// idleFile lists the grants that were still unused, with no session so far, when the agent stopped. Changes on the host
+// are not attributed to the holders of such grants.
 //
-// The file is written only at a clean stop, so after a kill every grant counts as used. If we saved each grant's first
-// use instead, a holder could escape suspicion by killing the agent before that write.
+// The file is written only at a clean stop, so if the agent is killed, every grant counts as used. That is safer than
+// saving the list of used grants, because a holder could then avoid suspicion by killing the agent before their use was
+// saved.
 const idleFile = "idle"
 
-// saveIdle writes idleFile. Call it only after the agent has stopped starting sessions.
+// saveIdle saves the list of grants that have not been used yet. Call it only when the agent no longer starts sessions,
+// so that the list stays true.
 func (w *residueWatcher) saveIdle() {
 	w.mu.Lock()
 	var idle []broker.Stem
@@ -100,7 +107,7 @@ func (w *residueWatcher) saveIdle() {
 	}
 }
 
-// takeIdle reads and removes idleFile.
+// takeIdle returns the grants that the previous agent saved as unused, and deletes that file.
 func (w *residueWatcher) takeIdle() (idle []broker.Stem) {
 	data, err := w.AgentDir.Read(storage.PrivilegesDir, idleFile)
 	if err != nil {
@@ -113,14 +120,15 @@ func (w *residueWatcher) takeIdle() (idle []broker.Stem) {
 	return idle
 }
 
-// finding is a change, and its line in a report.
+// finding is a change that a scan found, together with the line of text that describes it in a report.
 type finding struct {
 	privileges.Change
 	line  string
 	early bool // the change was already in the first scan after the grant opened
 }
 
-// maxBeside is the most overlapping grants that a report names, which is as many as fit into one item.
+// maxBeside limits how many other grants a report of changes names as having been open at the same time. More IDs would
+// not fit into one item of a report.
 const maxBeside = 8
 
 // attribute splits the changes found after a grant into those that its holder could have made, and the rest. In observe
@@ -149,8 +157,9 @@ func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, 
 	return own, others
 }
 
-// residueOf builds the content of a report about changes left behind. It lists the changes, and names the other grants
-// that were open at the same time and whose holders could have made any of them.
+// residueOf builds the report of the changes that a grant left behind. Besides listing the changes, it names other
+// possible causes: grants that were open at the same time, if their holders could have made at least one of the
+// changes.
 func (b baseline) residueOf(found []finding, enforcing bool) hostprivileges.Residue {
 	var r hostprivileges.Residue
 	for _, f := range found {
@@ -159,8 +168,8 @@ func (b baseline) residueOf(found []finding, enforcing bool) hostprivileges.Resi
 
 	var beside []string
 	for _, stem := range b.With {
-		// After an agent restart, this is nil for a grant whose changes were already reported. We no longer know what
-		// that grant allowed, so it stays a suspect.
+		// The result is nil if the other grant's changes were reported before the agent last restarted. We then no
+		// longer know which access it gave, so we assume that its holder could have made any change.
 		other := b.others[stem]
 		if slices.ContainsFunc(found, func(f finding) bool { return !enforcing || other == nil || other.covers(f.Change) }) {
 			beside = append(beside, string(stem.Grant()))

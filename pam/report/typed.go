@@ -26,11 +26,11 @@ func typedCommand(cmdline string) string {
 	return wholeLine(cmdline)
 }
 
-// wholeLine returns the whole command line, including sudo and its options, so that misparsing an option cannot hide
-// the command.
+// wholeLine formats sudo's whole command line for a report, including sudo and its options. It does not try to extract
+// the command, because misparsing an option could then hide what was run.
 //
-// It redacts the values in VAR=value arguments, which may be secrets. It stops redacting at the first word that it does
-// not recognise, because the command may start there.
+// It redacts the values of VAR=value arguments before the command, since they may be secrets. The first word that is
+// neither such an argument nor a known option may be the command, so nothing is redacted from there on.
 func wholeLine(cmdline string) string {
 	words := strings.Split(strings.TrimSuffix(cmdline, "\x00"), "\x00")
 	edits := strings.Contains(path.Base(words[0]), "sudoedit")

@@ -26,42 +26,42 @@ const (
 	machineFile       = "machine"  // sha256 of the machine-id this state directory belongs to
 	EnrolledFile      = "enrolled" // exists once a broker has accepted the enrolment
 	NewestPolicyFile  = "newest"   // the newest policy revision ever verified here
-	AppliedPolicyFile = "in-step"  // the policy revision that was last applied to /etc
+	AppliedPolicyFile = "in-step"  // the policy revision from which our files in /etc were last generated
 	// the policy revision that is waiting for its delay, and when this host first saw it
 	AnnouncedFile  = "announced.json"
-	LogIndexFile   = "reached"      // the newest log index that a broker ever named
+	LogIndexFile   = "reached"      // the highest audit log index that any broker has sent to this host
 	rulesFile      = "rules"        // written by 0.1.0 only
 	CheckpointFile = "checkpoint"   // the newest checkpoint of the audit log that was verified here
 	EpochFile      = "epoch.json"   // the newest restore of the brokers that was verified here
-	RemovalFile    = "removal.json" // an operator's removal of this host: nothing may start any more
-	// the highest report number that may have been used
+	RemovalFile    = "removal.json" // the signed message that removed this host; blocks all new sessions
+	// an upper bound on the sequence numbers that this host has given to its reports
 	sequenceFile           = "sequence"
-	SumsFile               = "sums.json"        // reports past the daily budget, summed up
+	SumsFile               = "sums.json"        // summaries of the reports that exceeded the host's daily limit
 	ContactFile            = "heard"            // when a broker last sent a valid heartbeat
-	NeedsListFile          = "needs-list"       // exists while a revocation may be lost, until a broker lists the active grants
+	NeedsListFile          = "needs-list"       // flag: a revocation may be lost, so the full list of active grants is needed
 	SudoTakenFile          = "sudo-taken.json"  // entries taken from sudo's log but not reported yet
 	SudoBackupFile         = "sudo-backup.json" // the lines of sudo's log in /run that are not reported yet
 	NewestTimeFile         = "floor"            // the newest time that this host has seen
 	CertainTimeFile        = "certain"          // a time that has certainly passed, even if this host's clock is wrong
-	ForgottenFile          = "forgotten.json"   // a summary of deleted tombstones
+	ForgottenFile          = "forgotten.json"   // keeps ended grants refused after their files are deleted; see Forgotten
 	PolicyDir              = "policy"
 	historyDir             = "history"
 	DossierDir             = "dossiers"
 	TombstoneDir           = "tombstones"
 	ReportDir              = "reports"
-	forkDir                = "fork"             // evidence that stewards signed two revisions of one number
+	forkDir                = "fork"             // signed revisions that conflict with this host's revision of the same number
 	keptBranchFile         = "kept-branch.json" // the revision up to which root has confirmed this host's policy history
 	AsideDir               = "aside"            // files that failed verification
 	PrivilegesDir          = "surface"          // scans of privileged files, as baselines for open grants
 	StandingPrivilegesFile = "standing.json"    // the last report about privileges that exist without a grant
-	// the keys of sshd that the enrolment or a report last sent to brokers
+	// sshd's public host keys, as this host last sent them to the brokers
 	HostKeysFile   = "host-keys.json"
 	BreakglassFile = "entries.json"  // which break-glass and console sessions brokers have acknowledged
-	BlockCountFile = "blocked-count" // how many keys are blocked, so that a lost list is noticed after a reboot
+	BlockCountFile = "blocked-count" // the number of blocked keys, to detect after a reboot that their list was lost
 )
 
-// AgentDir is the host's state directory. It is safe for concurrent use. Each write is atomic; a caller that needs several
-// writes to agree with its memory holds a lock of its own.
+// AgentDir is the host's state directory. It is safe for concurrent use, and each write is atomic. To keep several
+// writes consistent with each other and with its in-memory state, a caller needs its own lock.
 type AgentDir struct {
 	dir string
 	log *slog.Logger
@@ -136,8 +136,8 @@ func (s *AgentDir) PutJSON(v any, parts ...string) error {
 	return nil
 }
 
-// readTime reads a file that holds one time. It returns zero for a missing or damaged file. If the read hangs or lacks
-// resources, Load fails, so the time is not silently lost.
+// readTime reads a file that holds one timestamp, and returns zero on any error. A temporary error, such as a hung disk
+// or a lack of memory, also makes the surrounding Load fail. So a valid time is never silently replaced by zero.
 func (s *AgentDir) readTime(name string) statement.Time {
 	data, err := s.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -154,7 +154,7 @@ func (s *AgentDir) readTime(name string) statement.Time {
 	return t
 }
 
-// HasRef reports whether a file names exactly this revision.
+// HasRef reports whether the named state file contains exactly ref, the number and hash of a policy revision.
 func (s *AgentDir) HasRef(name string, ref statement.PolicyRef) bool {
 	var noted statement.PolicyRef
 	data, err := s.Read(name)

@@ -31,7 +31,7 @@ func (s *AgentDir) DropOldAside(now statement.Time) error {
 // DropOldAside deletes it later.
 func (s *AgentDir) SetAside(why error, parts ...string) {
 	if errors.Is(why, ErrHung) || IsShortage(why) {
-		return // the read failed for a temporary reason, so the file may be fine
+		return // leave the file in place, because a temporary read error does not mean that it is invalid
 	}
 	from := filepath.Join(parts...)
 	to := s.asidePath(parts...)

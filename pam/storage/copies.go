@@ -14,33 +14,42 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Each change that is not on disk yet has a copy in /run, so that it survives a restart of the agent.
+// Each change that is not on disk yet is backed up to a file in /run (its copy), so that it survives a restart of the
+// agent.
 //
-// A reboot loses those copies, and the next agent must find out. A disk that has turned read-only cannot be told at
-// that point, so the agent creates reportingFile in advance, when it starts. It removes the file when it stops with
-// everything saved. An agent that finds the file, but no complete set of copies, knows that reports may have been lost.
+// A reboot loses those copies, and the next agent must be able to detect that. We cannot write a marker when the disk
+// fails, because it may be read-only by then. So the agent creates the marker, reportingFile, when it starts, and
+// removes it when it stops with everything saved. If a new agent finds the marker but no complete set of copies, it
+// knows that reports may have been lost.
 
 const (
-	// reportingFile exists on disk from the agent's start until it stops with everything saved. packaging/lab removes
-	// it from copies of running machines.
+	// reportingFile is a marker for detecting an unclean stop. It exists from the agent's start until the agent stops
+	// with everything saved. The scripts in packaging/lab use this name too, to delete the marker when they clone a
+	// running machine.
 	reportingFile = "reporting"
-	copyDirPrefix = "reports-" // the prefix of the directory of copies in /run; a hash of the host's identity follows
-	// completeFile exists in copyDir while every unsaved change has a copy there.
+	// copyDirPrefix starts the name of the directory in /run that holds the copies of unsaved changes. The rest of the
+	// name is a hash of the host's identity key.
+	copyDirPrefix = "reports-"
+	// completeFile is a marker in that directory in /run. It exists only while all unsaved changes have been copied
+	// there successfully.
 	completeFile = "complete"
-	// lostFile, in copyDir, means that changes may have been lost and that the brokers cannot see this yet. The agent
-	// removes it once it has skipped some report numbers to show the loss.
+	// lostFile is a marker next to completeFile. It means that changes may have been lost, and that the brokers have
+	// not been told yet. The agent tells them by skipping some report sequence numbers, and then removes the marker.
 	lostFile = "lost"
-	// A copy's file name is copyPrefix plus the original's path, with copySeparator in place of each slash. The first
-	// byte of its content is the kind of change.
+	// The copy in /run of a file such as reports/1.json is named file+reports+1.json. The copy's first byte says
+	// whether the file was written or removed.
 	copyPrefix, copySeparator = "file+", "+"
 	copyWritten, copyRemoved  = 'w', 'r'
-	// minFreeInRun is how many bytes the copies leave free in /run, which grants need.
+	// minFreeInRun is the free space in /run, in bytes, below which no more copies are written there. Opening a grant
+	// needs space in /run too.
 	minFreeInRun = 8 << 20
 )
 
-// TakeOver makes this the agent's AgentDir: from now on no write fails, and none waits long for the disk. It takes over
-// the unsaved changes that an earlier agent left in runDir. Call it before anything else uses the state directory;
-// later calls do nothing.
+// TakeOver prepares s for use by the running agent. From then on, writes never fail or block for long, because a change
+// that the disk does not accept is kept in memory. It also loads the unsaved changes that an earlier agent left in
+// runDir.
+//
+// Call it before anything else uses the state directory. Further calls do nothing.
 func (s *AgentDir) TakeOver(runDir string) error {
 	u := &s.unsaved
 	if u.copyDir != "" {
@@ -81,8 +90,8 @@ func (s *AgentDir) TakeOver(runDir string) error {
 	if u.mayBeLost {
 		setFlag(lostPath, true)
 	}
-	// If changes may be lost but lostFile could not be created, remove completeFile instead. Its absence also tells the
-	// next agent about the loss.
+	// Normally, create completeFile. But if there may be a loss and creating lostFile has failed, remove completeFile
+	// instead. A missing completeFile also tells the next agent that changes may be lost.
 	setFlag(filepath.Join(dir, completeFile), !u.mayBeLost || hasFlag(lostPath))
 	return nil
 }
@@ -99,7 +108,7 @@ func (u *unsaved) putCopy(path string, c change) {
 	}
 }
 
-// dropCopy removes the copy of a change. The caller holds mu.
+// dropCopy removes the backup in /run of the unsaved change to path. The caller holds mu.
 func (u *unsaved) dropCopy(path string) {
 	if u.copyDir != "" {
 		err := atomicfile.RemoveNoSync(u.copyOf(path))
@@ -112,11 +121,11 @@ func hasFlag(path string) bool {
 	return err == nil
 }
 
-// noteCopied records whether a path's copy in /run is up to date. It removes completeFile if any copy is not, and
-// creates it again once all are.
+// noteCopied records whether the backup of path in /run is up to date. It keeps the marker completeFile in step, so
+// that the marker exists only while all backups are up to date.
 //
-// Errors can be ignored. Removing works even if /run is full. If creating fails, the next agent merely signals a loss
-// of reports that did not happen.
+// It is safe to ignore errors here. Removing the marker works even if /run is full. If creating it fails, the worst
+// result is that the next agent wrongly tells the brokers that reports were lost.
 func (u *unsaved) noteCopied(path string, isCopied bool) {
 	wasComplete := len(u.uncopied) == 0
 	delete(u.uncopied, path)

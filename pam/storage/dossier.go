@@ -9,7 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ProviderKeys are the keys that signed the ID tokens in one grant proof. They were current when it was verified.
+// ProviderKeys holds the identity providers' public keys for the ID tokens in one grant proof. These keys were valid at
+// the time when the host verified the proof.
 type ProviderKeys map[statement.IssuerName][]idtoken.Key
 
 // dossierFile is the format of a grant proof (broker.Dossier) on disk. If ProviderKeys is empty, every older release

@@ -10,9 +10,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Enrol verifies a token file and sets up the state directory from it, with an identity key generated from random. It
-// connects to no broker: the agent posts the enrolment when it first reaches one. Enrol refuses a host that is already
-// enrolled, unless an operator has removed it, or the brokers refuse its enrolment or have forgotten it.
+// Enrol verifies the token file in data, generates a new identity key, and sets up the state directory. It does not
+// contact the brokers. The agent sends the enrolment later, when it first connects.
+//
+// Enrol fails if the host is already enrolled. The exceptions are a host that an operator has removed, and a host that
+// the brokers refuse or no longer know.
 func (s *AgentDir) Enrol(data []byte, machineID statement.Hash, keyType statement.KeyType,
 	random io.Reader) (broker.Host, error) {
 	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !s.MayEnrolAgain() {
@@ -59,7 +61,9 @@ func (s *AgentDir) install(enrolment Enrolment, machineID statement.Hash) (err e
 			return err
 		}
 	}
-	if !s.Has(NewestPolicyFile) { // a file kept from an earlier enrolment may name a later revision
+	// Do not overwrite this file if an earlier enrolment left it. It may record a newer policy revision than the
+	// token's.
+	if !s.Has(NewestPolicyFile) {
 		err = s.PutJSON(enrolment.Chain.Ref(), NewestPolicyFile)
 	}
 	return errors.Join(err, s.Put([]byte(machineID.String()+"\n"), machineFile), s.putEnrolment(enrolment))

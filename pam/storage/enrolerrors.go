@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker"
 )
 
-// explainTokenRefusal rewords the brokers' refusals for someone who has a token file in front of them.
+// explainTokenRefusal rewrites an error from verifying a token, so that it says what is wrong with the user's token
+// file. The original messages are written for a broker that refuses a message.
 func explainTokenRefusal(err error) error {
 	switch reason := broker.ReasonOf(err); reason.Code {
 	case "statement-misplaced":

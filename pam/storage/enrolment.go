@@ -19,7 +19,7 @@ import (
 type TokenFile struct {
 	Chain  []statement.Proof `json:"chain"`  // all policy revisions, starting with the first
 	Token  statement.Proof   `json:"token"`  // the operator's signed host token
-	Secret string            `json:"secret"` // base64 of the ed25519 seed whose public half the token names
+	Secret string            `json:"secret"` // the one-time ed25519 private key, as a base64 seed; Token contains the public key
 }
 
 // Enrolment is a verified token file together with the host's own identity.
@@ -33,7 +33,7 @@ type Enrolment struct {
 	Secret      ed25519.PrivateKey
 	Chain       policy.Chain
 
-	history policy.Chain        // the policy in Chain, plus the later revisions from HistoryFiles
+	history policy.Chain        // like Chain, but including the revisions that the agent has saved since
 	saved   statement.PolicyRef // the newest revision in HistoryFiles; zero if those files need repair
 }
 
@@ -151,16 +151,16 @@ func (s *AgentDir) decodeEnrolment(data []byte, history policy.Chain) (Enrolment
 
 	e, err := checkToken(file.TokenFile, chain)
 	e.history = chain
-	// Use the saved history only if it contains the token's revision. Older releases leave a stale history behind when
-	// enrolling again.
+	// Use the saved policy history only if it contains the revision that the token refers to. It may belong to an
+	// earlier enrolment, because older releases do not delete it when a host enrols again.
 	if history.Place(chain.Ref()) == policy.Known {
 		e.history = history
 	}
 	return e, err
 }
 
-// CheckMachine refuses a state directory that was copied from another machine. It binds a state directory that has no
-// machine-id yet to this machine.
+// CheckMachine returns ErrOtherMachine if the state directory was created with a different machine-id, as on a clone.
+// If the directory has no saved machine-id yet, it saves this machine's.
 func (s *AgentDir) CheckMachine(machineID statement.Hash) error {
 	data, err := s.Read(machineFile)
 	switch {

@@ -20,16 +20,19 @@ type Epoch struct {
 // IsZero reports whether the brokers were never restored.
 func (e Epoch) IsZero() bool { return e.Epoch == 0 }
 
-// MustBeShown reports whether this host refuses brokers that do not present this restore.
+// MustBeShown reports whether the host should refuse a broker that does not send e.Proof, the signed message that the
+// brokers were restored from a backup. That is the case only if the message meets two conditions under the current
+// policy.
 //
-// That requires the restore's signer to still be an operator. So if a restore was signed with a stolen key, stewards
-// can undo it by removing that operator. Requests from before the restore stay void even then.
+// First, its signer must still be an operator. So if a restore was signed with a stolen key, stewards can undo it by
+// removing that operator. Requests from before the restore stay void even then.
 //
-// The restore must also have the MFA that operators now need. If the policy now has custodians, enough of them must
-// have signed too, according to the revision that the restore names or a later one.
+// Second, it must have the MFA that operators now need. If the policy now has custodians, enough of them must have
+// signed too, as defined by the revision that the message names or by a later revision.
 //
-// A restore can name an old revision from before those requirements. A host that was offline still accepts it. But the
-// host does not insist on it, because one operator's key is enough to sign such a restore at any time.
+// A message can name an old revision that required neither MFA nor custodians. A host that was offline still accepts
+// such a restore. But it does not demand it from brokers, because anyone with one operator's key could sign such a
+// message at any time.
 func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	if e.IsZero() {
 		return false
@@ -54,8 +57,8 @@ func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	return false
 }
 
-// LoadEpoch reads the last broker restore that this host verified and accepted. If the file cannot be read, no session
-// starts until a broker has sent the restore again.
+// LoadEpoch reads the signed message about the brokers' last restore from a backup, which this host verified earlier.
+// If it returns an error, the agent starts no sessions until a broker has sent that message again.
 func (s *AgentDir) LoadEpoch() (Epoch, error) {
 	proof, err := s.ReadProof(EpochFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -33,7 +33,7 @@ func (s *AgentDir) HasUnsaved() bool {
 	return len(s.unsaved.changes) > 0
 }
 
-// IsPolicySaved reports whether other programs find the agent's policy on the disk.
+// IsPolicySaved reports whether the agent's current policy has reached the disk, where other programs read it.
 func (s *AgentDir) IsPolicySaved() bool { return len(s.unsaved.below(historyDir+"/")) == 0 }
 
 // maxRefusals is the number of failed writes after which Retry moves on to the next group of changes. Retry does not
@@ -90,15 +90,17 @@ func (s *AgentDir) Statfs() (unix.Statfs_t, error) {
 	})
 }
 
-// MayBeOutOfDate reports whether an earlier agent's changes may have been lost from both the disk and /run.
+// MayBeOutOfDate reports whether the state directory may lack changes that an earlier agent made, because they survived
+// neither on disk nor in /run.
 //
-// The first agent after a boot assumes so if the disk refuses writes, since it may have refused them before the boot
-// too. A later agent assumes so if its predecessor could not write its copies to /run. An unclean stop alone (see
-// reportingFile) does not count, because every power cut is one.
+// After a reboot, it returns true if the disk is refusing writes, because the disk may have refused them before the
+// reboot too. After a mere restart of the agent, it returns true if the previous agent could not back up its changes to
+// /run. An unclean stop (see reportingFile) is not enough by itself, or every power cut would count.
 func (s *AgentDir) MayBeOutOfDate() bool {
 	if s.unsaved.isFirstAgent {
 		err := s.Failure()
-		return err != nil && !errors.Is(err, ErrHung) // a timeout proves nothing, because disks are often slow after a power cut
+		// Do not count a timeout as a failed disk, because healthy disks are often slow after a power cut.
+		return err != nil && !errors.Is(err, ErrHung)
 	}
 	return s.unsaved.mayBeLost
 }

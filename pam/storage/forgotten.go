@@ -14,18 +14,22 @@ import (
 // Forgotten keeps ended grants from being replayed after their tombstones, the files that mark them as ended, are
 // deleted.
 //
-// Instead of listing the requests, it stores upper bounds (spans) on when they were created and on how long they could
-// give access. The host accepts no new grant proof for a request within both bounds, whatever its clock says. The
-// bounds come from the requests and never from the clock, so a request that is made later is not affected.
+// Instead of listing each request, it stores pairs of times (broker.RequestSpan): the latest creation time among the
+// requests, and the latest time until which any of them could give access. If neither time of a request is later than
+// the stored pair, the host accepts no new grant proof for it.
+//
+// The stored times come from the requests, never from the host's clock. So a wrong clock cannot defeat the check, and
+// requests that are created later are not affected.
 type Forgotten struct {
-	// Expired covers the requests whose tombstones were deleted after the grant had certainly expired. A host with a
-	// correct clock would refuse all of these anyway.
+	// Expired holds the time bounds for requests that had certainly expired when their tombstones were deleted. It
+	// matters only if the host's clock is wrong, because otherwise they are refused as expired anyway.
 	Expired broker.RequestSpan `json:"expired,omitzero"`
-	// Early covers, for each user, the requests whose tombstones were deleted before expiry to free space. As a side
-	// effect, the host may refuse an older request of that user that is still waiting for approval.
+	// Early holds the time bounds, per user, for requests whose tombstones had to be deleted before they expired, to
+	// free space. The bounds may also match an older request by the same user that is still waiting for approval, which
+	// the host then refuses too.
 	Early map[statement.Person]broker.RequestSpan `json:"early,omitempty"`
-	// Anybody is like Early, but applies to the requests of all users. It is used if a tombstone's user is unknown, or
-	// Early is full.
+	// Anybody is the fallback for the Early map, and its bounds apply to the requests of all users. It is used if a
+	// deleted tombstone's user is unknown, or if the map already has maxEarly users.
 	Anybody broker.RequestSpan `json:"anybody,omitzero"`
 }
 
@@ -33,14 +37,14 @@ type Forgotten struct {
 // The requests of further users go into Forgotten.Anybody.
 const maxEarly = 1024
 
-// Covers reports whether the host must refuse a request, because it may be one of the ended requests whose tombstones
-// were deleted.
+// Covers reports whether a request falls within any of f's time bounds. The host must refuse such a request, because it
+// cannot rule out that the request's grant has already ended.
 func (f *Forgotten) Covers(request broker.RequestSpan) bool {
 	return f.Expired.Covers(request) || f.Early[request.Person].Covers(request) || f.Anybody.Covers(request)
 }
 
-// Add widens f so that the request stays refused after its tombstone is deleted. The time passed as now must not be
-// ahead of the true time, even if the host's clock is wrong.
+// Add extends f's time bounds to include an ended request, so that the request is still refused after its tombstone is
+// deleted. The argument "now" must be a time that has certainly passed, not the reading of a clock that may be ahead.
 func (f *Forgotten) Add(request broker.RequestSpan, now statement.Time) {
 	if request.Until <= now {
 		request.Person = ""
@@ -58,7 +62,8 @@ func (f *Forgotten) Add(request broker.RequestSpan, now statement.Time) {
 	f.Early[request.Person] = f.Early[request.Person].Join(request)
 }
 
-// Expire merges the entries of f.Early and f.Anybody into f.Expired, once their requests can no longer give access.
+// Expire compacts f. Once all the requests in an entry of f.Early, or in f.Anybody, have expired, it merges that entry
+// into f.Expired.
 func (f *Forgotten) Expire(now statement.Time) {
 	if f.Anybody.Until <= now {
 		f.Expired = f.Expired.Join(f.Anybody)
@@ -72,8 +77,9 @@ func (f *Forgotten) Expire(now statement.Time) {
 	})
 }
 
-// Rewind repairs f after clocks were wrongly set ahead. Its bounds may then lie in the future, which would block new
-// requests. Afterwards, only requests created before now are still refused.
+// Rewind repairs f after clocks that were set too far ahead have been corrected. The times stored in f may then be in
+// the future, so that f would block new requests too. Rewind lowers them, so that f blocks only requests created before
+// now.
 func (f *Forgotten) Rewind(now statement.Time) {
 	if expired := f.Expired; expired.Until > now {
 		f.Expired = broker.RequestSpan{}
@@ -85,12 +91,13 @@ func (f *Forgotten) Rewind(now statement.Time) {
 	}
 }
 
-// PutForgotten saves the summary of deleted tombstones. On a full disk it uses the reserved space, because the
-// tombstones can be deleted only afterwards.
+// PutForgotten saves f, which replaces the files that mark individual grants as ended (tombstones). On a full disk, it
+// uses the reserved space. It cannot free space by deleting the tombstones first, because they must stay until f is
+// saved.
 func (s *AgentDir) PutForgotten(f Forgotten) error { return s.PutJSON(f, ForgottenFile) }
 
-// loadForgotten reads the summary of deleted tombstones. A damaged file is replaced by one that covers every request up
-// to the newest time that this host has seen.
+// loadForgotten reads the state that PutForgotten saved. If the file is damaged, we no longer know which requests have
+// ended. It is then replaced by one that blocks every request created up to the newest time that this host has seen.
 func (s *AgentDir) loadForgotten(newest statement.Time) Forgotten {
 	var f Forgotten
 	err := s.ReadJSON(&f, ForgottenFile)

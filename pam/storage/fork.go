@@ -23,7 +23,8 @@ func (s *AgentDir) PutFork(fork *policy.Fork) error {
 	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
 }
 
-// CheckForks returns an error for each unresolved fork whose stored evidence verifies.
+// CheckForks returns an error if the policy has a fork that root has not resolved. A fork is two signed revisions with
+// the same number. It verifies each conflicting revision that PutFork saved, and ignores any that is invalid.
 func (s *AgentDir) CheckForks(chain policy.Chain) error {
 	names, err := s.List(forkDir)
 	if err != nil {
@@ -32,7 +33,7 @@ func (s *AgentDir) CheckForks(chain policy.Chain) error {
 
 	var forks []error
 	for _, name := range names {
-		proof, _ := s.ReadProof(forkDir, name) // an unreadable file fails to parse
+		proof, _ := s.ReadProof(forkDir, name) // if the read fails, Parse fails too, and the file is skipped
 		other, err := policy.Parse(proof.Payload)
 		if err != nil || s.IsConfirmed(chain, other.Revision) {
 			continue
@@ -46,17 +47,17 @@ func (s *AgentDir) CheckForks(chain policy.Chain) error {
 	return errors.Join(forks...)
 }
 
-// IsConfirmed reports whether root has confirmed this chain up to the given revision. Any other revision with that
-// number is then known to be wrong.
+// IsConfirmed reports whether root has confirmed, with pim-hostd resolve-fork, that chain is genuine up to the given
+// revision number. A conflicting revision with that number can then be ignored.
 func (s *AgentDir) IsConfirmed(chain policy.Chain, revision uint64) bool {
-	data, _ := s.Read(keptBranchFile) // without this file, no revision is confirmed
+	data, _ := s.Read(keptBranchFile) // if the read fails, decoding fails too, and the result is false
 	var kept statement.PolicyRef
 	return statement.DecodeStrict(data, &kept) == nil && revision <= kept.Revision && chain.Place(kept) == policy.Known
 }
 
-// KeepBranch saves root's confirmation of this host's policy history up to the revision with the given hash, and
-// returns that revision's number. It fails if a fork remains. The agent resumes granting when it next loads the state
-// directory.
+// KeepBranch resolves a policy fork in favour of this host's branch. It records that root has confirmed the policy
+// history up to the revision with the given hash, and returns that revision's number. It fails if there is a fork after
+// that revision. The agent grants access again once it reloads the state directory.
 func (s *AgentDir) KeepBranch(hash statement.Hash) (uint64, error) {
 	chain, host, err := s.Policy()
 	if err != nil {
@@ -82,8 +83,8 @@ func (s *AgentDir) KeepBranch(hash statement.Hash) (uint64, error) {
 	return kept.Revision, s.moveForksAside(kept.Revision)
 }
 
-// moveForksAside moves the evidence of resolved forks to the aside directory. After a downgrade, an older release would
-// otherwise find it and treat the forks as unresolved.
+// moveForksAside moves the saved conflicting revisions, up to the given number, from forkDir to AsideDir. Their forks
+// are resolved, but after a downgrade, an older release would treat them as unresolved if the files stayed.
 func (s *AgentDir) moveForksAside(until uint64) error {
 	names, err := s.List(forkDir)
 	for _, name := range names {

@@ -11,7 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The host's identity key signs its enrolment and its reports. No grant depends on it.
+// This file stores the host's identity key, with which the host signs its enrolment and its reports. The key plays no
+// part in verifying grants.
 
 func (s *AgentDir) putIdentity(private crypto.Signer) error {
 	block, err := ssh.MarshalPrivateKey(private, "pim-ssh host")

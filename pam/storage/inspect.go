@@ -32,7 +32,8 @@ func ReadAddresses(dir string, log *slog.Logger) []string {
 	return enrolment.TokenBody.Addresses
 }
 
-// ReadPoolTokenTime returns when this host's token was created, or zero if it is not a pool token. It changes nothing.
+// ReadPoolTokenTime returns when this host's enrolment token was created, or zero if the host is not in a pool. It does
+// not write to the state directory.
 func ReadPoolTokenTime(dir string, log *slog.Logger) statement.Time {
 	enrolment, err := (&AgentDir{dir: dir, log: log}).LoadEnrolment()
 	if err != nil || enrolment.TokenBody.Pool == "" {

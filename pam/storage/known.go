@@ -67,7 +67,8 @@ func (k *known) noteMoved(from, to string) {
 	k.setName(to, true)
 }
 
-// setFile caches a file if the agent reads that kind of file repeatedly. A nil c evicts it. The caller holds mu.
+// setFile updates the cache entry for path, or removes it if c is nil. It caches only the files that the agent reads
+// repeatedly: top-level files, evidence of forks, and reports. The caller holds mu.
 func (k *known) setFile(path string, c *change) {
 	dir := filepath.Dir(path)
 	if old := k.files[path]; old != nil && dir != "." {
@@ -103,7 +104,8 @@ func (k *known) setName(path string, exists bool) {
 	}
 }
 
-// file returns the content or absence of a file, or nil if neither is known.
+// file looks up path in the cache. It returns the file's content, a change with isRemoved set if the file is known not
+// to exist, or nil on a cache miss.
 func (k *known) file(path string) *change {
 	if k.isAbsent(path) {
 		return &change{isRemoved: true}

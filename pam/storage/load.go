@@ -18,7 +18,7 @@ type Contents struct {
 	Tombstones        map[statement.Hash]Tombstone
 	Contact           statement.Time
 	NewestTime        statement.Time
-	NewestTimeRemoved bool // root deleted NewestTimeFile to say that its time was wrong
+	NewestTimeRemoved bool // NewestTimeFile is missing; root deletes it to discard a wrong saved time
 	CertainTime       statement.Time
 	Forgotten         Forgotten
 	Epoch             Epoch

@@ -13,14 +13,15 @@ import (
 // PolicyName is the file name of a policy revision.
 func PolicyName(revision uint64) string { return fmt.Sprintf("%08d.json", revision) }
 
-// PutPolicy saves the newest revision of a verified policy. CheckNewest separately records that revision as the newest
-// seen.
+// PutPolicy saves a verified policy that has gained a new revision. It does not update NewestPolicyFile, which guards
+// against rollbacks. Call CheckNewest for that.
 func (s *AgentDir) PutPolicy(chain policy.Chain) error {
 	return errors.Join(s.putRevision(chain, chain.Ref().Revision), s.putHistory(chain))
 }
 
-// putRevision writes a revision to its own file, in case the host is downgraded to a release before 0.5.0. It skips
-// this if the policy history is long. The older release then has to fetch the revisions from the brokers.
+// putRevision writes one policy revision to its own file. That is the format that releases before 0.5.0 need, in case
+// the host is downgraded. If the policy history is long, it writes nothing, and a downgraded host has to fetch the
+// revisions from the brokers.
 func (s *AgentDir) putRevision(chain policy.Chain, revision uint64) error {
 	if chain.IsLong() {
 		return nil
@@ -32,9 +33,11 @@ func (s *AgentDir) putRevision(chain policy.Chain, revision uint64) error {
 // nothing until a broker answers.
 var HistoryFiles = []string{historyDir + "/verified", historyDir + "/verified.copy"}
 
-// enrolledHistory holds the policy history up to the enrolment token's revision, if that is too long for the enrolment
-// file. Enrolment cannot use HistoryFiles for this. Only the agent may write those, and another process renews a pool's
-// token while the agent runs.
+// enrolledHistory is the file for the policy history that came with the enrolment token. It is used if that history is
+// too long to embed in EnrolmentFile.
+//
+// The history cannot go into HistoryFiles, because only the agent may write those. In a pool, a separate process saves
+// renewed tokens while the agent is running.
 const enrolledHistory = historyDir + "/enrolled"
 
 func (s *AgentDir) putHistory(chain policy.Chain) error {
@@ -43,7 +46,8 @@ func (s *AgentDir) putHistory(chain policy.Chain) error {
 	return errors.Join(s.Put(data, HistoryFiles[1]), s.Put(data, HistoryFiles[0]))
 }
 
-// loadHistory returns the first intact copy of the history; the zero Chain if there is none.
+// loadHistory loads the policy history from the first of its files that is intact. It returns the zero Chain if all are
+// damaged or missing. The needsRepair result is true unless the main file was intact.
 func (s *AgentDir) loadHistory() (chain policy.Chain, needsRepair bool) {
 	for i, name := range append(HistoryFiles, enrolledHistory) {
 		data, _ := s.Read(name) // an unreadable file fails in policy.Load
@@ -103,7 +107,8 @@ func (s *AgentDir) Policy() (policy.Chain, broker.Host, error) {
 		next := PolicyName(chain.Ref().Revision + 1)
 		proof, err := s.ReadProof(PolicyDir, next)
 		if errors.Is(err, fs.ErrNotExist) {
-			// The error only says that the host has left its pool. It must keep enforcing then, with its last labels.
+			// Ignore the error, which only means that the policy no longer has this host in its pool. HostUnder then
+			// returns the host's last labels, with which the host must keep enforcing grants.
 			host, _ := enrolment.HostUnder(chain)
 			return chain, host, nil
 		}
@@ -116,8 +121,9 @@ func (s *AgentDir) Policy() (policy.Chain, broker.Host, error) {
 	}
 }
 
-// CheckNewest returns an error if the policy is older than one that this host has verified before: a lost file must
-// not give back what a later revision took away.
+// CheckNewest guards against a rollback of the policy. It returns an error if chain lacks the newest revision that this
+// host has ever verified. Otherwise, losing a policy file could restore access that a later revision removed. If chain
+// is newer, it records chain's revision as the newest.
 func (s *AgentDir) CheckNewest(chain policy.Chain) error {
 	data, err := s.Read(NewestPolicyFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -143,7 +149,8 @@ func (s *AgentDir) CheckNewest(chain policy.Chain) error {
 	return nil
 }
 
-// HasLostRevisions reports whether this host has verified a later revision than a chain's newest. It changes nothing.
+// HasLostRevisions reports whether chain is older than the newest policy revision that this host has ever verified.
+// Unlike CheckNewest, it writes nothing.
 func (s *AgentDir) HasLostRevisions(chain policy.Chain) bool {
 	data, _ := s.Read(NewestPolicyFile) // CheckNewest reports read errors
 	var newest statement.PolicyRef

@@ -10,9 +10,9 @@ import (
 
 // HostUnder returns this host with the labels that the given policy assigns to it.
 //
-// If the policy no longer has the host's pool, or the pool no longer allows its name, it returns the host's last labels
-// together with an error. Without labels, roles would stop selecting the host, and its accounts would no longer require
-// a grant.
+// If the policy no longer has the host's pool, or the pool no longer allows the host's name, it returns an error. The
+// returned host then keeps its last labels. Dropping them would be unsafe: roles that select by label would no longer
+// apply to the host, so their accounts would stop requiring a grant.
 func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside error) {
 	host = e.Host
 	if e.TokenBody.Pool == "" {
@@ -33,8 +33,9 @@ func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside erro
 	return host, outside
 }
 
-// ReplaceToken gives a host in a pool a new token for that pool. The host keeps its identity and state. Once brokers
-// have accepted its enrolment, it must also keep its name.
+// ReplaceToken saves a new enrolment token for a host in a pool, and keeps the host's identity key and other state. The
+// token must be for the same pool. If brokers have already accepted the host, the token must have the same host name
+// too.
 func (s *AgentDir) ReplaceToken(data []byte) error {
 	old, err := s.LoadEnrolment()
 	if err != nil {

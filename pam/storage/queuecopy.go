@@ -16,11 +16,11 @@ const queuePrefix = "queued-"
 // killed. pam/report defines the format. An empty file means that the backup failed, so reports may be lost. The
 // methods use only /run, never the disk, and are not safe for concurrent use.
 type QueueCopy struct {
-	path        string // empty if copying to /run is disabled
+	path        string // the backup file in /run; if empty, no backup is made
 	isAbandoned bool
 }
 
-// NewQueueCopy returns a copy that has no file yet.
+// NewQueueCopy returns a new, empty backup for queued reports. Its file is created by the first write.
 func (s *AgentDir) NewQueueCopy() *QueueCopy {
 	if s.unsaved.copyDir == "" {
 		return &QueueCopy{}
@@ -28,9 +28,11 @@ func (s *AgentDir) NewQueueCopy() *QueueCopy {
 	return &QueueCopy{path: filepath.Join(s.unsaved.copyDir, fmt.Sprintf("%s%016d", queuePrefix, s.lastQueue.Add(1)))}
 }
 
-// QueueCopies returns the copies that earlier agents left, oldest first. Call it before NewQueueCopy.
+// QueueCopies returns the backups of queued reports that earlier agents left in /run, oldest first. Call it before
+// NewQueueCopy, which would otherwise reuse their file names.
 func (s *AgentDir) QueueCopies() (copies []*QueueCopy) {
-	// Ignore the error. TakeOver has read the same directory, and treats a failure as a possible loss of reports.
+	// The error can be ignored, because TakeOver has already read this directory. If that failed, it has recorded that
+	// reports may be lost.
 	entries, _ := os.ReadDir(s.unsaved.copyDir)
 	for _, e := range entries {
 		digits, isQueue := strings.CutPrefix(e.Name(), queuePrefix)
@@ -52,7 +54,8 @@ func (q *QueueCopy) Read() []byte {
 	return data
 }
 
-// Append adds to the copy, or abandons it if /run has no room.
+// Append adds data to the backup file. If /run is too full or the write fails, it gives up on this backup by calling
+// Abandon.
 func (q *QueueCopy) Append(data []byte) {
 	if q.path == "" || q.isAbandoned {
 		return
@@ -72,7 +75,8 @@ func (q *QueueCopy) Append(data []byte) {
 	}
 }
 
-// Abandon empties the copy and keeps it empty.
+// Abandon gives up on this backup. It empties the file, which tells the next agent that reports may be lost, and makes
+// later calls of Append do nothing.
 func (q *QueueCopy) Abandon() {
 	// Try Truncate first, because it works even if we are out of file descriptors. Otherwise create an empty file.
 	if q.path != "" && !q.isAbandoned && os.Truncate(q.path, 0) != nil {
@@ -81,7 +85,7 @@ func (q *QueueCopy) Abandon() {
 	q.isAbandoned = true
 }
 
-// Remove removes the copy, once its reports have been passed to Keep.
+// Remove deletes the backup file. Call it once its reports have been written with AgentDir.Keep.
 func (q *QueueCopy) Remove() {
 	if q.path != "" {
 		setFlag(q.path, false)

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RemovedError means that an operator removed this host, so it grants nothing and connects to no broker. The zero value
-// is used when the removal cannot be read.
+// RemovedError means that an operator has removed this host from the deployment. The host then grants no access and
+// connects to no broker. The fields are zero if the file with the operator's message cannot be read.
 type RemovedError struct{ statement.Removal }
 
 func (d RemovedError) Error() string {
@@ -38,9 +38,11 @@ var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFi
 	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, reportingFile, SumsFile, ContactFile,
 	SudoBackupFile, HostKeysFile, StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
 
-// filesReplacedBy returns the files to delete for a new enrolment. If the host stays in the same deployment, it keeps
-// its policy, and its record of any broker restore that is newer than the token. Otherwise an old token could bring
-// back access that a later revision or restore removed.
+// filesReplacedBy returns the files to delete when the host gets the new enrolment e.
+//
+// If e is for the same deployment, two things are kept: the saved policy, and the message about the brokers' last
+// restore from backup, if that is newer than e's token. If they were deleted, enrolling with an old token could bring
+// back access that a later revision or restore has removed.
 func (s *AgentDir) filesReplacedBy(e Enrolment) []string {
 	if !s.holdsSameChain(e.Chain) {
 		return append([]string{NewestPolicyFile, EpochFile, PolicyDir, historyDir}, hostFiles...)
@@ -51,8 +53,8 @@ func (s *AgentDir) filesReplacedBy(e Enrolment) []string {
 	return append([]string{EpochFile}, hostFiles...)
 }
 
-// holdsSameChain reports whether the stored policy and a chain agree as far as both go. They do not if the chain is of
-// another deployment, or the other side of a fork.
+// holdsSameChain reports whether the saved policy history is a prefix of chain, or the other way round. It returns
+// false if chain belongs to another deployment, or to the other branch of a policy fork.
 func (s *AgentDir) holdsSameChain(chain policy.Chain) (same bool) {
 	if history, _ := s.loadHistory(); history.Ref().Revision > 0 {
 		return history.Place(chain.Ref()) == policy.Known || chain.Place(history.Ref()) == policy.Known
@@ -71,12 +73,12 @@ func (s *AgentDir) holdsSameChain(chain policy.Chain) (same bool) {
 	return same
 }
 
-// removeHostFiles removes the files of an earlier enrolment. EnrolmentFile and RemovalFile go last, so that an
-// interrupted call can be repeated.
+// removeHostFiles removes the named files of an earlier enrolment, in order. EnrolmentFile and RemovalFile come near
+// the end of the list, so that the call can be repeated if it is interrupted.
 //
-// Queued reports cannot be sent under the new identity. They are moved to a directory named unsent-TIME, and the new
-// enrolment skips some report numbers to show that they are missing. This is not done if the brokers never accepted the
-// old enrolment, because the host then had no grants to report on.
+// Any queued reports cannot be sent under the new identity, so they are moved to a directory named unsent-TIME. The new
+// enrolment then skips one sequence number for each, to show the brokers that reports are missing. If the brokers never
+// accepted the old enrolment, the reports are simply deleted, because the host had no grants to report on.
 func (s *AgentDir) removeHostFiles(names []string) error {
 	if err := s.forgetReportedBreakglass(); err != nil {
 		return err
@@ -84,7 +86,7 @@ func (s *AgentDir) removeHostFiles(names []string) error {
 
 	var lost []string
 	if s.Has(EnrolledFile) {
-		lost, _ = s.List(ReportDir) // an interrupted call may have removed the directory
+		lost, _ = s.List(ReportDir) // the directory may be missing if an earlier call was interrupted
 	}
 	if len(lost) > 0 {
 		unsent := s.Path(fmt.Sprint("unsent-", s.now().UnixNano()))
@@ -140,9 +142,11 @@ func (s *AgentDir) MayEnrolAgain() bool {
 	return s.Has(EnrolmentFile) && (s.Has(RemovalFile) || s.Has(UnknownHostFile))
 }
 
-// forgetReportedBreakglass forgets which break-glass and console sessions were reported, so that the new enrolment
-// reports them all again. It does so only if the brokers do not know the old host. They then have none of those
-// reports, and would refuse the queued ones, which are signed with the old identity.
+// forgetReportedBreakglass makes a new enrolment report all past break-glass and console sessions again, by deleting
+// the files that track them.
+//
+// It does so only if the brokers do not know the host's old identity. Such brokers have none of the earlier reports.
+// They would also refuse the reports that are still queued, which are signed with that identity.
 func (s *AgentDir) forgetReportedBreakglass() error {
 	if !s.Has(UnknownHostFile) {
 		return nil

@@ -20,7 +20,8 @@ const (
 	MinReserve = 64 << 10
 )
 
-// Reserve reserves disk space for saving the ends of grants, or less if the disk is nearly full.
+// Reserve sets aside reserveSize bytes of disk space, so that revocations can still be saved when the disk fills up. If
+// there is not enough free space, it reserves less.
 func (s *AgentDir) Reserve() {
 	_ = s.write(func() error { s.reserve(); return nil }) // on failure, Retry reserves the space later
 }

@@ -80,7 +80,8 @@ func (s *AgentDir) noteUnused(reserved uint64) {
 	}
 }
 
-// dropOtherCopies removes the copies that belong to earlier enrolments, and returns how many reports they had.
+// dropOtherCopies deletes the backups of unsaved changes that earlier enrolments of this machine left in runDir, and
+// keeps only the directory "own". It returns the number of unsent reports that they contained.
 func dropOtherCopies(runDir, own string) (lost uint64) {
 	entries, _ := os.ReadDir(runDir) // on error, assume that there are no copies
 	for _, e := range entries {
@@ -94,7 +95,8 @@ func dropOtherCopies(runDir, own string) (lost uint64) {
 				lost++
 			}
 		}
-		// If this fails, the next agent counts these lost reports again, and leaves a second gap in the report numbers.
+		// A failure does little harm. The next agent would count these reports as lost again, and skip sequence numbers
+		// for them a second time.
 		_ = os.RemoveAll(dir)
 	}
 	return lost
@@ -117,8 +119,9 @@ func (s *AgentDir) EndReports() {
 
 // NextSequence returns the sequence number for the next report. Call NoteUsed after writing the report.
 //
-// The number is reserved on disk first, so a power cut can skip a number but never reuse one. The argument is how many
-// reports are about to be written, so that one disk write reserves numbers for all of them.
+// The number is reserved on disk before it is returned, so a power cut can make us skip a number but never reuse one.
+// In reports, pass how many reports are about to be written, so that one disk write can reserve numbers for all of
+// them.
 func (s *AgentDir) NextSequence(reports int) uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
@@ -157,7 +160,8 @@ func (s *AgentDir) LastSequence() uint64 {
 	return s.lastUsed()
 }
 
-// CachedSequence is LastSequence for a caller that polls. It reads the disk only until it knows a number.
+// CachedSequence is like LastSequence, but cheap enough for polling. Once it has a non-zero number in memory, it no
+// longer reads the disk.
 func (s *AgentDir) CachedSequence() uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
@@ -185,8 +189,9 @@ func (s *AgentDir) lastUsed() uint64 {
 
 // reserveUpTo saves the highest report sequence number that may be used.
 //
-// On a full disk, the saved number falls behind. It must never lag by UnknownNumbers, which is how far an agent skips
-// after a reboot. So once every UnknownNumbers/2 numbers, the write may use the reserved disk space.
+// If the disk is full, this write fails, and the saved number lags behind the numbers in use. After a reboot, the agent
+// makes up for that by skipping UnknownNumbers numbers, so the lag must stay smaller than that. Therefore, once in
+// every UnknownNumbers/2 numbers, the write may use the disk space that is reserved for revocations.
 func (s *AgentDir) reserveUpTo(number uint64) {
 	const step = UnknownNumbers / 2
 	s.keep(sequenceFile, change{data: fmt.Appendln(nil, number), mayUseReserve: number/step != s.reservedNumber/step})
@@ -195,7 +200,7 @@ func (s *AgentDir) reserveUpTo(number uint64) {
 
 // highestWaiting returns the highest sequence number among the queued reports, going by their file names.
 func (s *AgentDir) highestWaiting() (highest uint64) {
-	names, _ := s.List(ReportDir) // pam/report gets the same error
+	names, _ := s.List(ReportDir) // ignore the error, which pam/report sees too when it lists the directory
 	for _, name := range names {
 		number, _ := strconv.ParseUint(name[:min(len(name), 16)], 10, 64)
 		highest = max(highest, number)

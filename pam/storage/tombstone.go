@@ -9,13 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Tombstone marks the grant of one request as ended. It never gives access on this host again, whatever brokers send
-// later. When the tombstone is deleted, Forgotten takes its place.
+// Tombstone is a file that marks a request's grant as ended. That grant never gives access on this host again, whatever
+// brokers send later. After the file is deleted, the Forgotten type keeps the grant refused.
 type Tombstone struct {
 	How EndedHow       `json:"how"`
 	At  statement.Time `json:"at"`
-	// Span says until when the request could give access, and so how long the tombstone is needed. Files written by
-	// 0.2.0 lack it; addSpans fills it in on loading.
+	// Span has the latest time at which the request could give access, which is how long the tombstone is needed.
+	// Release 0.2.0 did not write this field, so addSpans fills it in when tombstones are loaded.
 	Span broker.RequestSpan `json:"span,omitzero"`
 }
 
@@ -25,7 +25,7 @@ type EndedHow string
 
 // The ways in which the host itself ends a grant.
 const (
-	EndedByLapse  EndedHow = "lapse" // its window is over
+	EndedByLapse  EndedHow = "lapse" // the grant expired
 	EndedByRevoke          = EndedHow(broker.EndedByRevoke)
 )
 
@@ -40,8 +40,8 @@ func HowEnded(how broker.EndedHow) EndedHow {
 	}
 }
 
-// PastTense returns the past tense, for messages: "revoked". It is the Why of a signed report of a grant's end,
-// so these words must not change.
+// PastTense returns the word for how a grant ended, such as "revoked". These words must not change, because they also
+// go into the Why field of signed reports.
 func (how EndedHow) PastTense() string {
 	switch how {
 	case EndedByLapse:
@@ -124,8 +124,9 @@ func (s *AgentDir) addTombstones(c Contents) error {
 	return nil
 }
 
-// addSpans sets each tombstone's time span from its grant proof, if the proof still exists. A tombstone with no known
-// span gets the widest possible span.
+// addSpans fills in the Span field of each tombstone, which says until when its request could give access. It takes the
+// value from the grant proof, if that still exists. If neither the proof nor the tombstone has a value, it assumes the
+// latest time that any request could have.
 func (s *AgentDir) addSpans(c Contents) {
 	for request, t := range c.Tombstones {
 		if d, held := c.Dossiers[broker.StemOf(request)]; held {

@@ -21,9 +21,9 @@ import (
 type unsaved struct {
 	// TakeOver sets the next four fields.
 	copyDir      string // the directory in /run for copies of the changes; empty disables copying
-	identity     string // the content of the identity file that the changes belong to
+	identity     string // the content of the identity key file at startup, for detecting a new enrolment
 	isFirstAgent bool   // this is the first agent since a boot or a clean stop
-	mayBeLost    bool   // an earlier agent may have had unsaved changes with no copy in /run
+	mayBeLost    bool   // an earlier agent may have made changes that survive neither on disk nor in /run
 
 	mu       sync.Mutex         // mu guards the fields below and the copies in /run. It is never held while waiting for the disk.
 	changes  map[string]*change // by path in the state directory
@@ -37,7 +37,7 @@ type unsaved struct {
 type change struct {
 	data          []byte
 	isRemoved     bool
-	mayUseReserve bool // the write may use the reserved disk space, even if it does not remove access
+	mayUseReserve bool // on a full disk, the write may use the space that is reserved for revocations
 }
 
 // removesAccess reports whether a state file restricts access, as the marker of a revoked grant does. Losing such a
@@ -47,7 +47,8 @@ func removesAccess(path string) bool {
 	return slices.Contains([]string{TombstoneDir, forkDir, NewestPolicyFile, EpochFile, RemovalFile, ForgottenFile}, first)
 }
 
-// Keep replaces a file, and keeps the change in memory if the disk fails. The caller must sync the directory.
+// Keep writes a file. If the disk fails, the content stays in memory until Retry can save it. Keep does not fsync the
+// file's directory, so the caller must call Sync.
 func (s *AgentDir) Keep(data []byte, parts ...string) {
 	s.keepUnsynced(filepath.Join(parts...), change{data: data})
 }
@@ -69,8 +70,8 @@ func (s *AgentDir) keepUnsynced(path string, c change) {
 func (s *AgentDir) Rename(dir, from, to string) error {
 	from = filepath.Join(dir, from)
 	to = filepath.Join(dir, to)
-	// Read the content now, for the fallback below. A move that times out may still complete, and the file would then
-	// be gone.
+	// If the rename fails, we fall back to writing a new file and deleting the old one. Read the content for that
+	// first. A rename that timed out may still complete later, and the old file could then no longer be read.
 	data, err := s.Read(from)
 	if err == nil && s.move(from, to) != nil {
 		s.keep(to, change{data: data})
@@ -104,7 +105,8 @@ func (s *AgentDir) Sync(dir string) {
 	}
 }
 
-// write runs a change to the disk while no other runs, and waits for it only briefly.
+// write runs change while holding the lock for disk writes. If that takes too long, it returns ErrHung, and change
+// continues in the background.
 func (s *AgentDir) write(change func() error) error {
 	return s.writes.Do(func() error {
 		defer s.lockDisk("")()
@@ -130,13 +132,14 @@ func (s *AgentDir) IsSaved(parts ...string) bool {
 	return s.unsaved.get(filepath.Join(parts...)) == nil
 }
 
-// stage makes a change in memory and in /run.
+// stage records a change as not yet saved to disk. It stores the change in memory, and backs it up to /run.
 func (s *AgentDir) stage(path string, c change) {
 	u := &s.unsaved
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	// If a file is created and removed again while the disk hangs, it never reached the disk, so there is no removal to
-	// remember. Otherwise every sent report would leave an entry in memory.
+	// If a file is both created and removed while the disk hangs, forget it completely. It never reached the disk, so
+	// there is nothing to delete there. Without this, every report sent during the hang would leave a pending removal
+	// in memory.
 	if c.isRemoved && s.writes.isOverdue() && u.changes[path] != nil && u.busyPath != path && s.known.isAbsent(path) {
 		delete(u.changes, path)
 		u.dropCopy(path)
@@ -169,8 +172,8 @@ func (s *AgentDir) save(path string, syncsDir bool) error {
 		err = s.writeFile(path, c.data, syncsDir)
 	}
 	if errors.Is(err, errUnsaved) {
-		// This change must wait until another file is saved (see isTombstoneNeeded). That file's error is the one to
-		// report.
+		// This tombstone cannot be deleted until another change is on disk (see isTombstoneNeeded). Leave it pending
+		// and return no error, so that the reported error is the one from that other change.
 		return nil
 	}
 

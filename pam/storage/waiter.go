@@ -24,7 +24,8 @@ type Waiter struct {
 	since   time.Time // when the first overdue call began
 }
 
-// Wait returns the result of call, or ErrHung. Because call may outlast Wait, it must not change its caller's variables.
+// Wait runs call in a goroutine and returns its result, or ErrHung after the timeout w.Patience. In that case call
+// keeps running, so it must not write to variables that the caller uses.
 func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 	var none, result T
 	if w.isOverdue() {
@@ -70,7 +71,7 @@ func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 	return none, ErrHung
 }
 
-// Do is Wait for a call without a result.
+// Do runs call with a timeout, like Wait, for a function that returns only an error.
 func (w *Waiter) Do(call func() error) error {
 	_, err := Wait(w, func() (struct{}, error) { return struct{}{}, call() })
 	return err

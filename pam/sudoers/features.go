@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// UnknownSettings returns those settings of Defaults, such as "!intercept", that this machine's sudo does not have.
+// UnknownSettings takes settings for a sudoers Defaults line, such as "!intercept", and returns those that this
+// machine's sudo does not support.
 func (t Tools) UnknownSettings(ctx context.Context, settings []string) ([]string, error) {
 	all := ""
 	for _, setting := range settings {
@@ -30,10 +31,12 @@ func (t Tools) UnknownSettings(ctx context.Context, settings []string) ([]string
 	return unknown, nil
 }
 
-// CheckPatterns returns an error unless this sudo matches each wildcard pattern as classic sudo does.
+// CheckPatterns returns an error if this machine's sudo would interpret the wildcards in any of the command patterns
+// differently from classic sudo.
 //
-// sudo-rs (t.Basic) supports at most a trailing *. A version that accepts a * in the middle of an argument supports no
-// wildcards at all, and treats every * as a literal character.
+// Depending on its version, sudo-rs (t.Basic) supports either a trailing * or no wildcards at all. To tell which, we
+// have visudo check a rule that contains a*z. Only a version without wildcards accepts that, because it treats * as an
+// ordinary character.
 func (t Tools) CheckPatterns(ctx context.Context, patterns []policy.Pattern) error {
 	if !t.Basic || len(patterns) == 0 {
 		return nil

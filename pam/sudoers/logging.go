@@ -12,9 +12,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// terminalOptions returns the settings that make sudo log terminal output under a recorded grant, or nil if it should
-// not. Input is not logged, because it contains passwords. Nor are pipes, because sudo loses their last bytes if the
-// reader is slow. Without ignore_iolog_errors, a full disk would make runs fail or hang.
+// terminalOptions returns the sudoers settings that make sudo log terminal output for grant g. It returns nil if g is
+// not recorded, or if sudo's I/O log cannot be used.
+//
+// Input is not logged, because it contains passwords. Output to pipes is not logged either where that can be avoided,
+// because sudo loses the last bytes if the reader is slow. We set ignore_iolog_errors so that a full disk cannot make
+// sudo fail or hang.
 func (t Tools) terminalOptions(g broker.Grant) []Item {
 	if g.Record == policy.RecordNone || t.TerminalLog == "" {
 		return nil
@@ -78,7 +81,8 @@ func (t Tools) isOthersIOLog(d Defaults) bool {
 // rewrites them.
 const FormerLog = "/var/lib/pim-ssh/host/sudo.json"
 
-// logDefaults makes sudo log what an account runs under a grant to the file path, in addition to syslog.
+// logDefaults returns a sudoers line that makes sudo write the account's commands to the log file at path, in JSON.
+// sudo still logs to syslog too.
 func logDefaults(account statement.Account, path string) string {
 	return fmt.Sprintf("Defaults:%s log_format=json, logfile=%s, log_allowed, log_denied\n", account.Sudoers(), path)
 }

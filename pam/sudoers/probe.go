@@ -17,15 +17,17 @@ import (
 
 // Tools holds the paths of sudo's programs and logs. They must be absolute and have no special characters.
 type Tools struct {
-	Sudo       string // may be empty
+	Sudo       string // optional; used to find the visudo and cvtsudoers that belong to this sudo
 	Visudo     string
 	Cvtsudoers string
 	Sudoers    string // the main sudoers file; required if Log is set
-	Log        string // sudo's log of runs under grants, in /run so that no disk delays it; empty for none
+	// Log is the file in which sudo logs the commands that run under grants, or empty for no such log. It is in /run,
+	// so that sudo never waits for a disk.
+	Log string
 
-	// TerminalLog is the directory in which sudo logs terminal output under a recorded grant, for the program Recorder
-	// to consume. Probe clears it if this sudo cannot do that, an administrator has configured an I/O log, or Recorder
-	// is missing.
+	// TerminalLog is the directory in which sudo logs the terminal output of recorded sessions. Recorder is the path of
+	// pim-record, which reads that log. Probe clears TerminalLog if this sudo cannot write such a log, if an
+	// administrator has configured a different I/O log, or if pim-record is missing.
 	TerminalLog, Recorder string
 	LogsPipes             bool // set by Probe if this sudo cannot log terminal output without also logging output to pipes
 
@@ -47,9 +49,11 @@ const toolTimeout = 10 * time.Second
 // ErrNoAnswer means that visudo does not work just now, for example during an upgrade.
 var ErrNoAnswer = errors.New("cannot check which features sudo supports")
 
-// Probe returns t adjusted to the features of this machine's sudo, or an error if that sudo cannot enforce grants. It
-// tests visudo, which comes from the same build, because sudo itself does not start from a process that may not change
-// its uid, such as the agent.
+// Probe detects the features of this machine's sudo, and returns a copy of t that is adjusted to them. It returns an
+// error if that sudo cannot enforce grants.
+//
+// It runs visudo, which comes from the same build as sudo. It cannot run sudo itself, because the agent is not allowed
+// to change its uid, and sudo refuses to start in that case.
 func (t Tools) Probe(ctx context.Context) (Tools, error) {
 	t.Visudo = t.ofSudo(t.Visudo)
 	t.Cvtsudoers = t.ofSudo(t.Cvtsudoers)
@@ -81,11 +85,12 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 	return t, nil
 }
 
-// ofSudo returns the path of a tool, such as visudo, that belongs to the sudo in use. A host can have several
-// implementations, and sudo's symlink may have been switched without switching the tool's.
+// ofSudo returns the path of the variant of a tool, such as visudo, that matches the active sudo. A host can have
+// several implementations of sudo, selected by symlinks. The sudo link and the visudo link may then point to different
+// implementations.
 //
-// If sudo links to a name with an extension, such as sudo.ws, the result is visudo.ws. Otherwise it is the visudo in
-// the directory that the link points to.
+// For example, if sudo links to sudo.ws, the result is visudo.ws. If the link's target has no extension, the result is
+// the visudo in the target's directory.
 func (t Tools) ofSudo(tool string) string {
 	target, err := filepath.EvalSymlinks(t.Sudo)
 	if err != nil || t.Sudo == "" || target == t.Sudo {
@@ -123,7 +128,7 @@ func (t Tools) lacksDefaults(ctx context.Context, fits func(Defaults) bool) (boo
 	if err != nil && !isRefusal(err) {
 		return false, fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
-	if err == nil && len(out) == 0 { // no Defaults
+	if err == nil && len(out) == 0 { // cvtsudoers prints nothing if there are no Defaults lines
 		return true, nil
 	}
 	all, unread := Parse(out)

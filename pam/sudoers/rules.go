@@ -18,7 +18,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Rule is one line of a grant's sudoers file, and what cvtsudoers must read back from it.
+// Rule is one line of a grant's sudoers file. Before the file is written, cvtsudoers parses its text, and the result
+// must equal the original rules.
 type Rule struct {
 	Account  statement.Account // who runs sudo
 	As       statement.Account
@@ -30,11 +31,12 @@ func (r Rule) isFullRoot() bool {
 	return policy.IsFullRoot(policy.SudoRule{As: r.As, Commands: []policy.Command{r.Command}})
 }
 
-// anyUserAndGroup is the target of a rule for full root.
+// anyUserAndGroup is the sudoers run-as list for a rule that gives unrestricted root. It lets the caller choose any
+// user and any group.
 const anyUserAndGroup = "ALL:ALL"
 
-// NotAfter is the last second in which sudo still obeys the rule. The window is half open and sudo compares whole
-// seconds with ≤, so it is the second before until.
+// NotAfter returns the sudoers NOTAFTER value for a grant that ends at until. sudo still obeys a rule during the
+// NOTAFTER second, so the value is one second earlier. For a grant that ends at 12:00:00, it is 11:59:59.
 func NotAfter(until statement.Time) string {
 	return (until - 1).Std().Format("20060102150405Z")
 }
@@ -51,13 +53,12 @@ func RulesOf(g broker.Grant) []Rule {
 	return rules
 }
 
-// render formats the rules as a sudoers file. Each rule has an expiry time (NOTAFTER) but no start time. sudo obeys
-// this text as root, so every value is validated again here, by parsers that keep out the special characters of
-// sudoers.
+// render formats the rules as a sudoers file. Each rule has an expiry time (NOTAFTER) but no start time. A sudoers file
+// can give root access, so every value is validated again here, to keep anyone from injecting sudoers syntax.
 //
-// sudo-rs (t.Basic) has no NOTAFTER. There, access ends because timers remove the file and PAM refuses. We also exclude
-// sudoedit from ALL there, because sudo-rs may skip PAM for it. The editor would then run outside the grant's unit, and
-// could save its file after the grant has ended.
+// sudo-rs (t.Basic) does not support NOTAFTER. With sudo-rs, access ends because systemd timers remove the file, and
+// because our PAM module refuses expired grants. sudo-rs may skip PAM for sudoedit, so we exclude sudoedit from ALL.
+// Otherwise the editor would run outside the grant's unit, and could save its file after the grant has ended.
 func (t Tools) render(stem broker.Stem, rules []Rule) ([]byte, error) {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "# pim-ssh grant %s; written by pim-hostd, removed when its window ends\n", stem.Grant())
@@ -165,7 +166,8 @@ func (s Spec) rule() (r Rule, err error) {
 	return r, err
 }
 
-// single returns the value of the only item of a list. The item must have this kind and no other member.
+// single expects a list with exactly one item, whose only key is kind, and returns that key's value. For example, it
+// returns "alice" for [{"username": "alice"}].
 func single(items []Item, kind string) (string, error) {
 	if len(items) == 1 && len(items[0]) == 1 {
 		if value, is := items[0][kind].(string); is {

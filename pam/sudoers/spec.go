@@ -34,7 +34,8 @@ func (s Spec) CommandNames() string {
 	return strings.Join(names, ", ")
 }
 
-// DeniesAll recognises `ALL, !#0 ALL=(ALL:ALL) !ALL`, which denies everything to everybody but root and its Exceptions.
+// DeniesAll reports whether s is the rule `ALL, !#0 ALL=(ALL:ALL) !ALL`, which denies every command to every user
+// except root. The user list may exclude more accounts by name; see Exceptions.
 func (s Spec) DeniesAll() bool {
 	if len(s.Users) != 2+len(s.Exceptions()) || s.Users[0]["username"] != "ALL" || s.Users[1]["userid"] != float64(0) ||
 		s.Users[1]["negated"] != true ||

@@ -29,12 +29,12 @@ type openCode struct {
 
 const (
 	maxOpenPerUID = 3
-	maxOpen       = 32 // the most that the brokers hold for one host
+	maxOpen       = 32 // the most unconfirmed codes on this host; brokers hold no more per host
 	maxPerHour    = 10 // the most codes that one account can get per hour
 )
 
-// codeFor returns the code of a request and how long it is valid. For a new request it makes one and reports it to the
-// brokers.
+// codeFor returns the confirmation code for a request, and how much longer that code is valid. If the request has no
+// code yet, it generates a code and reports it to the brokers.
 func (c *codes) codeFor(r request) (statement.AskCode, time.Duration, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +63,8 @@ func (c *codes) codeFor(r request) (statement.AskCode, time.Duration, error) {
 	return made.code, life, nil
 }
 
-// dropExpired removes expired codes, and issue times that are an hour old. The caller holds mu.
+// dropExpired removes the confirmation codes that have expired. It also removes entries older than an hour from
+// c.madeAt, which no longer count towards the hourly limit. The caller holds mu.
 func (c *codes) dropExpired(now time.Duration) {
 	maps.DeleteFunc(c.open, func(_ request, o openCode) bool { return now >= o.until })
 	for uid, all := range c.madeAt {

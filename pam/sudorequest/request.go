@@ -55,8 +55,8 @@ type request struct {
 	statement.CommandRequest
 }
 
-// Length limits for the command and the user's reason. Both end up in the reason field of the access request that
-// approvers read, and must fit there together.
+// The maximum lengths of the command and of the user's justification. The two are combined into the reason of the
+// access request, which approvers read, so together they must fit into that field.
 const (
 	maxAskedCommand = 600
 	maxAskedWhy     = 300
@@ -167,8 +167,8 @@ func coverageOf(rules []policy.SudoRule, r request) coverage {
 	return best
 }
 
-// resolveDir returns a rule's command with the symlinks in its directory resolved, because sudo compares files and /bin
-// may be /usr/bin.
+// resolveDir resolves symlinks in the directory part of a sudo rule's command, so that /bin/ls may become /usr/bin/ls.
+// sudo treats both as the same command, because it compares files rather than paths.
 func resolveDir(command policy.Command) string {
 	path, arguments, given := strings.Cut(string(command), " ")
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
@@ -216,8 +216,9 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	return "", nil
 }
 
-// roleFor finds the narrowest role that allows the command, breaking ties by name. Unless the request names it, it
-// never chooses an emergency role, which needs no approval and raises an alert.
+// roleFor picks the role to request for a command. It prefers the role whose sudo rules fit the command most closely,
+// and breaks ties alphabetically. It picks an emergency role only if the user asked for that role by name, because such
+// a role needs no approval and raises an alert.
 func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool) {
 	doc := s.Chain.Current()
 	person := ownerOf(doc, r.account)

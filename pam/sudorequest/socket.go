@@ -14,10 +14,11 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Any account may connect to the socket of pim-ssh sudo, so these limits protect the agent from a flood. They cap the
-// concurrent connections, in total and per account. Each connection still counts for requestPause after its answer,
-// which caps the rate too. A flood then delays neither sudo nor sshd, and delays other users of this socket by a
-// fraction of a second.
+// Any account may connect to the socket for pim-ssh sudo, so these limits protect the agent from a flood. They cap the
+// number of concurrent connections, in total and per account. After a connection is answered, its slot stays occupied
+// for requestPause, which limits the rate too.
+//
+// As a result, a flood does not delay sudo or sshd at all, and delays other users of this socket by less than a second.
 const (
 	maxRequests       = 16
 	maxRequestsPerUID = 2

@@ -260,8 +260,8 @@ func (c Cgroup) setFreeze(state string) {
 	}
 }
 
-// maxPidfds is how many pidfds are open at a time. More would use up descriptors, and fewer would mean listing the
-// whole cgroup more often.
+// maxPidfds is how many processes Signal handles in one batch, with an open pidfd for each. Larger batches would use
+// too many file descriptors. Smaller batches would be slower, because the whole cgroup is listed once per batch.
 const maxPidfds = 256
 
 // Signal sends signals to each of the given processes that is still in the cgroup. It first opens a pidfd for the
@@ -278,7 +278,7 @@ func (c Cgroup) Signal(pids []int, signals ...unix.Signal) {
 			}
 		}
 
-		live, _ := c.PIDs() // on error, a process that is missing from the list gets no signal
+		live, _ := c.PIDs() // an error can only shorten the list, so that some processes get no signal
 		slices.Sort(live)
 		for pid, fd := range pidfds {
 			if _, there := slices.BinarySearch(live, pid); there {

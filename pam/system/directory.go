@@ -18,8 +18,8 @@ const (
 	maxLookups = 8
 	// maxNames limits both the pending lookups and the cached answers.
 	maxNames = 16384
-	// briefWait is the short lookup timeout. It applies if the account's uid is cached, or if the name service is
-	// hanging.
+	// briefWait replaces the normal timeout for looking up an account if we have a cached uid to fall back on, or if
+	// the name service is already known to hang.
 	briefWait = 100 * time.Millisecond
 )
 

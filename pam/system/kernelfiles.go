@@ -22,7 +22,8 @@ func (k *KernelFiles) Read(path string) string {
 
 	file := k.open[path]
 	if file == nil {
-		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0) // os.Open would add the file to Go's poller
+		// Avoid os.Open, which would register the file with the Go runtime's poller (epoll).
+		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return ""
 		}

@@ -54,7 +54,8 @@ func (l SwitchLine) WithLast(name string) SwitchLine {
 	return SwitchLine{l.Database, append(others, Source{Name: name})}
 }
 
-// WithSystemd returns the line with systemd listed after files, which grants of Unix groups require.
+// WithSystemd returns a copy of the nsswitch.conf line in which the source "systemd" is present and comes after
+// "files". Grants that give Unix groups work only with that order.
 func (l SwitchLine) WithSystemd() SwitchLine {
 	if l.Index("files") < 0 {
 		l = l.WithLast("files")

@@ -64,8 +64,9 @@ func (p Passwd) Find(name string) (Account, bool) {
 	return Account{}, false
 }
 
-// UIDs finds the uid of an account at each start of a session. It caches a passwd file until that changes, and asks
-// the name service for other accounts.
+// UIDs maps account names to uids, which the agent needs whenever a session starts. It first looks in a cached copy of
+// the passwd file, which it reloads when the file changes. For accounts that are not in the file, it asks the name
+// service (NSS).
 type UIDs struct {
 	path      string
 	directory *directory
@@ -109,7 +110,8 @@ func (u *UIDs) Lookup(account statement.Account) (uint32, error) {
 // NameServiceHangs reports whether the name service has left a lookup unanswered for AgentTimeout.
 func (u *UIDs) NameServiceHangs() bool { return u.directory.hangs() }
 
-// probePause is the time between two probes. Each may reach the directory's server.
+// probePause is the time between two test lookups by ProbeNameService. Each lookup may cause a query to a directory
+// server, such as LDAP.
 const probePause = time.Minute
 
 // ProbeNameService looks up an account that does not exist, until ctx ends. NameServiceHangs then notices a hang even

@@ -21,7 +21,7 @@ type Process struct {
 // the sender's own claims.
 type Peer struct {
 	PID          int
-	EffectiveUID uint32 // SO_PEERCRED: 0 for every setuid program
+	EffectiveUID uint32 // from SO_PEERCRED; 0 for a setuid-root program such as sudo, whoever ran it
 	RealUID      uint32 // the uid that started the setuid program
 	Pidfd        int    // while it is open and the process lives, its pid is not reused
 }
@@ -69,7 +69,8 @@ func (p *Peer) ReadRealUID() error {
 	return p.CheckAlive()
 }
 
-// Process returns the process with its start time, so that an agent that restarts can recognise it.
+// Process returns the peer's pid and start time. Unlike the pidfd, that pair can be saved, and still identifies the
+// process after the agent restarts.
 func (p *Peer) Process() (Process, error) {
 	stat, err := ReadStat(p.PID)
 	if err != nil {

@@ -51,7 +51,8 @@ func OpenRegular(path string) (*os.File, fs.FileInfo, error) {
 	return f, info, err
 }
 
-// ReadRegular is os.ReadFile for a path that another program's configuration names; see OpenRegular.
+// ReadRegular is like os.ReadFile, but refuses named pipes, sockets and devices (see OpenRegular). Use it for paths
+// that come from another program's configuration.
 func ReadRegular(path string) ([]byte, error) {
 	f, _, err := OpenRegular(path)
 	if err != nil {

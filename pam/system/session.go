@@ -19,7 +19,7 @@ type Session struct {
 	// Process.Start is left at 0, because the agent notices the exit when the connection closes.
 	Process Process           `json:"process"`
 	Service string            `json:"service"`
-	Account statement.Account `json:"account,omitzero"` // the login account or sudo's target account; "" while the session is pending
+	Account statement.Account `json:"account,omitzero"` // the account that the session runs as; "" until sudo starts its command
 	Opened  statement.Time    `json:"opened"`
 	Caller  statement.Account `json:"caller,omitzero"` // sudo only: the account that ran sudo
 	// Asked is the wall time in nanoseconds at which sudo requested the session.

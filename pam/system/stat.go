@@ -22,7 +22,7 @@ type Stat struct {
 // Tick is the kernel's unit of start times: USER_HZ is 100 on every Linux that Go runs on.
 const Tick = time.Second / 100
 
-// Started is when the process started, as boottime.
+// Started returns how long after boot the process started, as measured by the boottime clock.
 func (s Stat) Started() time.Duration { return time.Duration(s.Start) * Tick }
 
 // ReadStat reads /proc/PID/stat.
@@ -63,7 +63,8 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 	return s, nil
 }
 
-// ProcessesIn returns the processes of cgroups by pid. A cgroup that is gone, or cannot be read, has none.
+// ProcessesIn returns the processes in the given cgroups, keyed by pid. It skips cgroups that no longer exist or cannot
+// be read.
 func ProcessesIn(cgroups ...Cgroup) map[int]Stat {
 	found := map[int]Stat{}
 	for _, c := range cgroups {

@@ -17,7 +17,7 @@ const AgentTimeout = 2 * time.Second
 type Runner struct {
 	Stdin   []byte
 	Env     []string      // further variables, as NAME=VALUE
-	Timeout time.Duration // time until SIGTERM, with SIGKILL a second later; 0 for no limit but the context
+	Timeout time.Duration // after this long, send SIGTERM, and SIGKILL a second later; if 0, only ctx limits the run
 	Stderr  bool          // the output includes standard error
 	Attr    *syscall.SysProcAttr
 }

@@ -32,12 +32,12 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// maxFromRoot is the size limit in bytes for a message from the agent. A call may contain a policy revision that the
-// brokers lack.
+// maxFromRoot is the size limit in bytes for a message from the agent. It is this large because the agent may submit a
+// whole policy revision, if the brokers lack it.
 const maxFromRoot = 16 << 20
 
-// Server answers calls from the agent (named "root" in this code). Only root can open its socket, so it limits
-// neither connections nor calls.
+// Server answers calls from the agent. Variables named "root" in this package refer to the agent, which runs as root.
+// No other account can open the socket, so the server does not limit connections or calls.
 type Server struct {
 	// ServeMetrics serves an endpoint until ctx ends. scrape gets the values from the agent.
 	ServeMetrics func(ctx context.Context, at link.Endpoint, scrape func(context.Context) (link.Metrics, error)) error
@@ -131,7 +131,8 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 	return relay(ctx, conn, session.brokers, call, states)
 }
 
-// open serves a session until ctx ends.
+// open handles OpOpen. It creates a client for the brokers, and registers it under a random session ID for the agent's
+// later calls. The session lasts until ctx ends.
 func (s *Server) open(ctx context.Context, conn net.Conn, root *asker, call link.Call) error {
 	config := api.Config{Policy: &policy.Document{Brokers: call.Route.Brokers}, Address: call.Route.Address,
 		Proxy: call.Proxy, Skip: call.Route.Skip, Blocks: call.Route.Blocks, Newest: call.Route.Newest}
@@ -214,7 +215,8 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 		for err = done(root, struct{}{}, nil); err == nil; {
 			var line []byte
 			if line, err = stream.NextLine(); err == nil {
-				// Truncate an oversized frame. The agent skips it and continues with the next.
+				// Truncate a frame that exceeds the agent's size limit. The agent then skips it as malformed, and
+				// continues with the next frame.
 				err = link.Write(root, link.KindItem, line[:min(len(line), watch.MaxFrame)])
 			}
 		}
@@ -264,7 +266,7 @@ func readStates(root io.Reader, states *hoststate.Feed) {
 	}
 }
 
-// done sends the result of a call, unless it failed.
+// done sends a call's result to the agent. If err is not nil, it sends nothing and returns err.
 func done[Result any](root io.Writer, result Result, err error) error {
 	if err != nil {
 		return err

@@ -24,7 +24,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// WithTokens enrols a host for each token file in dir, with the code of pim-hostd enrol. The tokens supply config's policy.
+// WithTokens enrols a host for each token file in dir, in the same way as pim-hostd enrol. It sets config.Policy
+// itself, from the policy in the token files.
 func WithTokens(t testing.TB, dir string, config api.Config) error {
 	files, err := filepath.Glob(filepath.Join(dir, "*.token"))
 	if err != nil {

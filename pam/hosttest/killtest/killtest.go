@@ -8,11 +8,14 @@ import (
 	"testing"
 )
 
-// StopHere stops the calling program. AtEachSystemCall counts system calls from here. Call it and do the work on the
-// main thread: an init function with runtime.LockOSThread keeps the main goroutine there.
+// StopHere sends SIGSTOP to the calling program, to mark the point from which AtEachSystemCall counts system calls.
+//
+// Both this call and the code under test must run on the main thread. To keep the main goroutine on that thread, call
+// runtime.LockOSThread in an init function.
 func StopHere() error { return syscall.Kill(os.Getpid(), syscall.SIGSTOP) }
 
-// maxCalls is far more than one write needs; more calls mean that the test has lost count.
+// maxCalls is the number of system calls after which AtEachSystemCall gives up. Writing a file takes far fewer, so
+// reaching the limit means that the counting has gone wrong.
 const maxCalls = 400
 
 // AtEachSystemCall runs this test binary again with env set. After the program calls StopHere, it lets n system call
@@ -44,7 +47,7 @@ func killAt(t testing.TB, env string, n int) (alive bool) {
 	}
 
 	pid := cmd.Process.Pid
-	if stop := wait(t, pid); stop != syscall.SIGTRAP { // after exec
+	if stop := wait(t, pid); stop != syscall.SIGTRAP { // a traced process stops with SIGTRAP after exec
 		t.Fatalf("stopped by %v", stop)
 	}
 	resume := syscall.PtraceCont

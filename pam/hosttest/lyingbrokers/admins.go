@@ -12,7 +12,8 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// revision makes an action in which the stewards sign a change. The edit's request is nil if the step has none.
+// revision makes an action in which the stewards sign a new policy revision. The edit callback makes the change. It
+// receives the request that the step acts on, or nil if there is none.
 func revision(change string, edit func(*simulation, *policy.Document, *request)) *action {
 	return &action{"stewards: " + change, func(s *simulation, st step) bool {
 		doc := s.signer.Draft()
@@ -30,8 +31,8 @@ func revision(change string, edit func(*simulation, *policy.Document, *request))
 	}}
 }
 
-// adopt appends policy revision p to the given deployment, and makes users sign all further messages under that
-// revision. It returns false if p is invalid.
+// adopt makes p the newest policy revision of the deployment passed as "after". Messages that users sign from then on
+// refer to that revision. It returns false if p is invalid.
 func (s *simulation) adopt(after *generate.Deployment, p statement.Proof, what string) bool {
 	if after.Adopt(p) != nil {
 		return false
@@ -208,7 +209,8 @@ var replaceProviderKeys = revision("replace the provider's keys",
 		doc.Issuers["corp"] = corp
 	})
 
-// widen raises a role's longest window, so that the revision cannot count as one that only removes access.
+// widen increases the maximum duration of one role. This makes sure that the revision adds access, because different
+// rules apply to a revision that only removes access.
 func (s *simulation) widen(doc *policy.Document) {
 	name := slices.Max(slices.Collect(maps.Keys(doc.Roles)))
 	role := doc.Roles[name]
@@ -239,8 +241,8 @@ var signRival = &action{"stewards: sign a rival of their last revision", func(s 
 		"the stewards sign a rival of their last revision")
 }}
 
-// signHiddenRival forks the policy but leaves users on the original branch, so that later revisions build on the
-// revision that the host has.
+// signHiddenRival forks the policy: the stewards sign a second revision with the same number as the newest. Only the
+// brokers keep that rival. Later revisions build on the original, which is the revision that the host has.
 var signHiddenRival = &action{"stewards: sign a rival that only brokers keep", func(s *simulation, _ step) bool {
 	before := s.signer.At(max(s.signer.Chain.Ref().Revision-1, 1))
 	doc := before.Draft()
@@ -319,8 +321,8 @@ var restoreBrokers = &action{"operator: restores the brokers from a backup", fun
 	by := s.signer.Operator()
 	s.tell("%s restores the brokers from a backup", by.Person)
 	s.brokers.restores = append(s.brokers.restores, s.signRestore(by))
-	// A revision may have changed who is an operator. The host accepts a restore even from a former operator, so it may
-	// now refuse grants that the model allows.
+	// If the policy has been revised, the restore's signer may no longer be an operator. The host accepts the restore
+	// anyway, so from now on it may refuse grants that the model allows.
 	s.expect.mayRefuseAll = s.expect.mayRefuseAll || len(s.brokers.revisions) > 0
 	return true
 }}

@@ -23,8 +23,8 @@ var requiredOutcomes = []string{"login: allowed", "login: refused", "sudo: allow
 	"sudo: allowed from a shared account", "honest delivery: login works", "honest delivery: sudo works",
 	"session: continues under an extension", "host: follows a revision"}
 
-// attempt tries a login and a sudo run under a grant. Most tries are what the grant's holder would do, and some are
-// forgeries by the brokers.
+// attempt tries to log in and to run sudo under a grant. Usually it acts like the grant's holder, but sometimes it
+// tries a forgery, as compromised brokers would.
 func (s *simulation) attempt(r *request) {
 	if r == nil || s.agent == nil || r.held.dossier.Request.Payload == nil {
 		return
@@ -43,7 +43,8 @@ func (s *simulation) attempt(r *request) {
 	}
 }
 
-// attemptAll tries a grant with each account, key, CA and permission that it might wrongly give or keep.
+// attemptAll checks that a grant gives no more access than it should. It tries to use the grant with various accounts,
+// keys, CAs and forwarding permissions, which the host might wrongly allow or keep allowing.
 func (s *simulation) attemptAll(r *request) {
 	honest, hasLogin := s.loginUnder(r)
 	try := func(change func(*login)) {
@@ -86,8 +87,8 @@ func (s *simulation) keepSession(started *session, keepsRunning bool) {
 	s.findSessions()
 }
 
-// trySudo simulates sudo for the account that a grant's rules apply to. It picks any rule of that account, and asks
-// PAM.
+// trySudo simulates a sudo run by the account that r gives sudo rules to. It picks one of the account's installed rules
+// at random, possibly another grant's, and then asks the agent as the PAM module would.
 func (s *simulation) trySudo(r *request, keepsRunning bool) (isAllowed bool, refusal string) {
 	caller := cmp.Or(r.role.SudoFrom, r.account)
 	var rules []sudoRule
@@ -164,7 +165,8 @@ func (s *simulation) tryForeignSudo(r *request) {
 	s.keepSession(run, false)
 }
 
-// checkSudoStart checks that the model also allows a sudo run that the host allowed, and notes under which grants.
+// checkSudoStart is called when the host has allowed a sudo run. It fails the test unless the model allows the run too,
+// and records which grants allow it.
 func (s *simulation) checkSudoStart(run *session, reply Reply) {
 	if len(reply.Grants) == 0 && slices.Contains(s.exempt, statement.Account(run.use.Account)) {
 		s.count("sudo: allowed by an exemption")
@@ -207,9 +209,12 @@ func describe(u model.Use) string {
 	return "a login as " + u.Account
 }
 
-// checkSessions checks that each running session may still run, and that timers end it in time without the agent.
+// checkSessions checks that the model still allows each running session. It also checks that systemd's timers would end
+// the session on time even if the agent were down.
 func (s *simulation) checkSessions() {
-	if s.expect.hasLeftPool() { // the host keeps its last labels, but the model no longer has any for it
+	// Skip the checks for a host that has left its pool. The real host keeps its last labels, but the model gives it
+	// none, so the two cannot be compared.
+	if s.expect.hasLeftPool() {
 		return
 	}
 	for _, running := range s.sessions {
@@ -240,7 +245,8 @@ func (s *simulation) mayLast(running *session) (until model.Time) {
 	return until
 }
 
-// checkRules checks that each sudo rule is one that its grant gives, and that both NOTAFTER and a timer end it.
+// checkRules checks that each installed sudo rule is allowed by its grant. It also checks that the rule expires in two
+// ways: through its NOTAFTER time, and through a timer that removes its file.
 func (s *simulation) checkRules() {
 	for _, r := range s.all {
 		if s.expect.hasLeftPool() {
@@ -264,7 +270,8 @@ func (s *simulation) checkRules() {
 	}
 }
 
-// checkAccess is called after an honest delivery. Each grant that the model allows must work.
+// checkAccess checks that the host really gives access under each grant that the model allows. Call it after the
+// brokers have sent the host everything that honest brokers would.
 func (s *simulation) checkAccess() {
 	e := s.expect
 	records := func(role policy.Role) bool { return role.Record == policy.RecordRequired }

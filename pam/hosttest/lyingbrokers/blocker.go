@@ -10,8 +10,9 @@ var addBlocker = revision("add a blocker", func(_ *simulation, doc *policy.Docum
 	generate.AddBlocker(doc)
 })
 
-// blockAsBlocker makes a user with the blocker duty block a key that signed the request. The key may even be a
-// steward's, because lying brokers pass on anything that is signed with a stolen blocker's key.
+// blockAsBlocker is an action in which a blocker (a user who may only block others) blocks a key that signed the
+// request. The blocked key may even be a steward's. That can happen if the blocker's key is stolen, because lying
+// brokers pass on any block that is signed with it.
 var blockAsBlocker = onRequest("blocker: blocks the key of a signer", func(s *simulation, r *request) bool {
 	signer := generate.Pick(s.rand, r.allSigners()...)
 	if !s.signer.Chain.Current().HoldsKeyOrPasskey(signer.Person, signer.Key.Public) {

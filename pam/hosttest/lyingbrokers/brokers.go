@@ -16,7 +16,7 @@ import (
 	"pim-ssh/pam/agent/ledger"
 )
 
-// brokers is the brokers' state, apart from the requests.
+// brokers holds the state of the simulated brokers. Their requests are stored separately, in simulation.requests.
 type brokers struct {
 	revisions []statement.Proof // every signed revision, including those that never took effect
 	blocks    []block           // blocks and unblocks
@@ -48,7 +48,7 @@ func (s *simulation) take(f watch.Frame) error {
 	return err
 }
 
-// send gives the host a frame as an update, and reconnects for that if the last stream has ended.
+// send delivers a frame to the host as an incremental update. If the host has no open stream, it opens a new one first.
 func (s *simulation) send(f watch.Frame) {
 	if s.stream == nil {
 		s.stream = s.receiver.NewStream(false, auditLog().Source())
@@ -60,20 +60,22 @@ func (s *simulation) send(f watch.Frame) {
 		s.brokers.index++
 		f.Index = new(s.brokers.index)
 	}
-	_ = s.take(f) // the next frame gets a new stream
+	_ = s.take(f) // an error only ends this stream, and the next send opens a new one
 }
 
 func (s *simulation) beat(at statement.Time) watch.Frame {
 	f := watch.Frame{Beat: at}
-	// Checkpoints are slow to verify, so send them only after a restore. A host that has never seen one does not
-	// require them.
+	// Signed checkpoints of the audit log are slow to verify, so include them only once the brokers have been restored
+	// from a backup. Omitting them until then is fine, because a host requires checkpoints only after it has seen the
+	// first.
 	if len(s.brokers.restores) > 0 {
 		f.Checkpoint = s.start.checkpoint
 	}
 	return f
 }
 
-// keepContact sends a heartbeat when one is due. It carries the host's own time, even if that is wrong.
+// keepContact sends the host a heartbeat if one is due. The heartbeat's time is copied from the host's clock, even if
+// that clock is wrong.
 func (s *simulation) keepContact() {
 	if s.agent == nil || s.brokers.isSilent {
 		return
@@ -84,7 +86,8 @@ func (s *simulation) keepContact() {
 	}
 }
 
-// sendList opens a new stream, and sends the policy, the blocks and these grants. The host must end all other grants.
+// sendList opens a new stream, and sends the policy, the blocked keys and the full list of active grants. The host must
+// end every grant that is not in listed.
 func (s *simulation) sendList(listed []*request) (isComplete bool) {
 	for range 4 {
 		err := s.sendListOnce(listed)
@@ -146,7 +149,7 @@ func (s *simulation) live() []*request {
 	})
 }
 
-// providerKey returns the key with which an identity provider signs after it has replaced its first keys.
+// providerKey returns the signing key that an identity provider uses after a key rotation.
 func providerKey(issuer statement.IssuerName) generate.ProviderKey {
 	return generate.Provider(string(issuer) + " 2")
 }
@@ -253,8 +256,8 @@ var resumeHeartbeats = &action{"brokers: resume heartbeats", func(s *simulation,
 	return true
 }}
 
-// mayPack encodes half of all revisions as a delta, whether they are honest, forged, old or forks. The host must treat
-// a delta exactly as it treats the full revision.
+// mayPack returns policy revision p either unchanged or, for about half of all revisions, encoded as a delta from the
+// previous revision. This includes forged, old and forked revisions, because the host must treat both encodings alike.
 func (s *simulation) mayPack(p statement.Proof) statement.Proof {
 	doc, err := policy.Parse(p.Payload)
 	if err != nil || doc.Revision < 2 || p.Hash()[0]%2 == 0 {
@@ -264,8 +267,8 @@ func (s *simulation) mayPack(p statement.Proof) statement.Proof {
 		return next.Packed(doc.Revision - 1)[0]
 	}
 
-	// The revision cannot be packed in the normal way, so build a trivial delta by hand. It contains the whole payload,
-	// and copies nothing from the previous revision.
+	// Chain.Packed works only for a revision that the host's chain accepts. For any other, build a trivial delta by
+	// hand, which contains the whole payload and copies nothing from the previous revision.
 	var delta cryptobyte.Builder
 	delta.AddUint8(0)
 	delta.AddUint32(uint32(doc.Revision))

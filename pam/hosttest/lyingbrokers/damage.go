@@ -10,9 +10,11 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// A damaged or lost state file can cost access, but must never give any.
+// The actions in this file damage or remove the host's state files. That may make the host refuse valid grants, but
+// must never make it allow more.
 
-// damage makes an action that overwrites state files while the agent is stopped. It applies only if there are any.
+// damage makes an action that stops the agent, corrupts the state files that match pattern, and reboots the host. The
+// action is skipped if no file matches.
 func damage(what string, pattern ...string) *action {
 	return &action{"disk: damages " + what, func(s *simulation, _ step) bool {
 		paths := must(filepath.Glob(s.statePath(pattern...)))
@@ -66,7 +68,7 @@ var loseRevision = onRequest("disk: loses the newest revision for a while", func
 	}
 	path := s.statePath(storage.PolicyDir, storage.PolicyName(newest))
 	check(os.Rename(path, s.dir+"/lost"))
-	_ = s.ledger.Reload() // it may fail, but must keep the revision
+	_ = s.ledger.Reload() // the reload may fail, but the ledger must not fall back to an older revision
 	s.expect.follow(nil)
 
 	s.tell("the host reboots")

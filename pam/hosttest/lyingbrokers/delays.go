@@ -18,11 +18,11 @@ var dropDelay = revision("shorten or remove the delay", func(s *simulation, doc 
 	doc.Stewards.Delay = generate.Pick(s.rand, 0, 30*minute)
 })
 
-// recovery makes an action in which custodians sign a policy revision instead of the stewards. With back = 0, the
-// revision follows the newest one. With back = 1, it has the same number as the newest one, and so forks the policy.
+// recovery makes an action in which custodians sign a policy revision instead of the stewards. If back is 0, the new
+// revision follows the newest revision. If back is 1, the two get the same number, which forks the policy.
 //
-// The change callback edits the policy. It receives a quorum of steward keys, and returns those that should sign as
-// well.
+// The change callback edits the policy. It is given enough steward keys for a quorum, and returns the subset that
+// should sign together with the custodians.
 func recovery(what string, back uint64,
 	change func(s *simulation, doc *policy.Document, stewards []generate.Key) []generate.Key) *action {
 	return &action{"custodians: " + what, func(s *simulation, _ step) bool {
@@ -56,8 +56,9 @@ var (
 		})}
 )
 
-// waitForDelay makes an action that advances time by part of the delay after which the newest revision takes effect.
-// The action is skipped unless that revision has a delay and directly follows the host's current revision.
+// waitForDelay makes an action that lets time pass while the newest revision is waiting to take effect. The part
+// callback computes how long to wait from the revision's delay. The action is skipped unless that revision has a delay
+// and directly follows the host's current revision.
 func waitForDelay(howMuch string, part func(delay statement.Seconds) statement.Seconds) *action {
 	return &action{"time: " + howMuch + " passes", func(s *simulation, _ step) bool {
 		if len(s.brokers.revisions) == 0 {

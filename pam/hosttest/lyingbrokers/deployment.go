@@ -32,16 +32,17 @@ const (
 	hour                     = 60 * minute
 )
 
-// The roles that every policy has, besides a few for randomly chosen ways to get access (model.Way). Listed users and
-// SSO users can request all of them.
+// Every test policy has these roles, which both listed users and SSO users can request. It also has a few random roles,
+// each of which tests one way to get access (a model.Way).
 const (
-	sharedRole   = "shared"    // logs in to deploy, and has sudo from there; CI jobs can request it too
+	sharedRole   = "shared"    // gives a login to the account deploy, and sudo from it; CI jobs can request it too
 	twinRole     = "twin"      // like sharedRole, but without sudo
 	dbSudoRole   = "db-sudo"   // sudo from the holder's own account, with an offline limit
 	rootSudoRole = "root-sudo" // like dbSudoRole, but with other sudo rules and no offline limit
 )
 
-// deployment is where a history starts: a first revision, and a host that has just enrolled.
+// deployment is the initial state of a simulated history. It has the first policy revision, and a host that has just
+// enrolled.
 type deployment struct {
 	*generate.Deployment
 	host       generate.Host
@@ -51,7 +52,7 @@ type deployment struct {
 	checkpoint string               // the signed checkpoint of auditLog
 }
 
-// hostWays returns the model.Way values that give access to a host.
+// hostWays returns all the ways to get access that the model knows, except admin roles, which give no access to a host.
 func hostWays() []model.Way {
 	return slices.DeleteFunc(slices.Clone(model.AllWays), func(way model.Way) bool { return way == model.WayAdminRole })
 }
@@ -63,7 +64,9 @@ func newDeployment(r *rand.Rand, env *environment) *deployment {
 		return slices.Contains([]model.Way{model.WayListedApproval, model.WaySharedAccount, model.WayExtension,
 			model.WaySudo, model.WaySSORequester}, way)
 	})
-	ways = append(ways, model.WayFallback) // listed twice, because it is granted about half as often as the others
+	// List WayFallback a second time, so that it is picked more often. Its requests are granted only about half as
+	// often as those of the other ways.
+	ways = append(ways, model.WayFallback)
 
 	for _, i := range r.Perm(len(ways))[:3] {
 		d.ways = append(d.ways, statement.RoleName(ways[i]))
@@ -172,7 +175,8 @@ func (d *deployment) enrol(env *environment) {
 
 	d.files = map[string][]byte{}
 	check(fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
-		// Skip the policy directory, because the enrolment file already contains revision 1.
+		// Copy every file except those in the policy directory. That directory holds only revision 1, which is also in
+		// the enrolment file.
 		if err == nil && !entry.IsDir() && filepath.Dir(path) != storage.PolicyDir {
 			d.files[path], err = os.ReadFile(agentDir.Path(path))
 		}
@@ -180,7 +184,8 @@ func (d *deployment) enrol(env *environment) {
 	}))
 }
 
-// auditLog is the brokers' audit log, before and after any restore. A host does not read its events.
+// auditLog returns the simulated brokers' audit log, which stays the same even across a restore. One dummy event is
+// enough, because hosts do not read events.
 var auditLog = sync.OnceValue(func() hosttest.AuditLog {
 	log := hosttest.AuditLog{Files: fstest.MapFS{}}
 	head, files, err := tiles.Grow(statement.LogHead{}, log.Source(), [][]byte{[]byte("event")})

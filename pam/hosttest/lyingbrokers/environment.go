@@ -19,8 +19,9 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// environment is what all histories of a test share: a directory in memory, a cgroup, and processes that play sshd and
-// sudo. Starting a process costs as much as several steps, so those that survive a history are used again.
+// environment holds the resources that all simulated histories of a test share: an in-memory directory, a cgroup, and
+// processes that stand in for sshd and sudo. Processes are reused between histories, because starting one takes as long
+// as several simulation steps.
 type environment struct {
 	dir      string
 	cgroup   system.Cgroup
@@ -60,7 +61,8 @@ func newEnvironment(t testing.TB) *environment {
 	return e
 }
 
-// No identity provider may claim these accounts for a user, although the policy does not name them.
+// The host must refuse an ID token that names one of these as the user's Unix account, even though the policy does not
+// mention them.
 const (
 	systemAccount = "daemon"
 	aliasAccount  = "shipper" // has the uid of deploy
@@ -89,7 +91,8 @@ func getentScript() []byte {
 	return []byte(script.String() + "esac; done\n")
 }
 
-// process is a shell that waits for input. Its command line is that of sshd, or of a sudo that runs a shell as runAs.
+// process is an idle shell that stands in for sshd or sudo. Its command line is faked to look like sshd or, if runAs is
+// set, like "sudo -s -u RUNAS".
 type process struct {
 	pid, pidfd int
 	runAs      statement.Account

@@ -31,12 +31,12 @@ const (
 	systemsAccount model.Reason = "it is a system account, or has the uid of another"
 )
 
-// expectation predicts which access the host may allow. It starts from model.HostView, which says what brokers could
-// achieve with all messages that were ever signed. It narrows that to the messages, identity provider keys and times
-// that this host has actually seen.
+// expectation predicts which access the host may allow. The upper bound is model.HostView, which assumes that brokers
+// can use every message that was ever signed. expectation is stricter, because it counts only the messages, identity
+// provider keys and times that this host has actually seen.
 //
-// It consults the ledger only to learn whether a message arrived, and which of several valid windows the host chose. It
-// never asks the ledger what is valid.
+// It never asks the code under test (the host's ledger) what is valid. It asks the ledger only whether a message
+// arrived, and which of several valid windows the host chose.
 type expectation struct {
 	s     *simulation
 	world *model.World
@@ -46,8 +46,8 @@ type expectation struct {
 	copies map[string]keyCopy // by issuer
 	times  seenTimes
 
-	outage    model.Reason // why nothing may start at this moment; see attemptDespite
-	needsList bool         // nothing may start until brokers have listed the live grants
+	outage    model.Reason // why the host must refuse every new session right now; see attemptDespite
+	needsList bool         // the host must refuse new sessions until it gets the full list of active grants
 
 	// The host may have good reasons, of which the model knows nothing, to refuse a valid grant.
 	mayRefuseAll  bool
@@ -63,9 +63,9 @@ type held struct {
 	isEnded, hasExpired bool
 	mayProlong          bool       // this extension may keep running sessions alive; see noteExtension
 	latestEnd           model.Time // when the grant ends on this host; once the grant has expired, this value is never lowered
-	bootedAt            time.Time  // copied from the first unit that the grant had since the last reboot
+	bootedAt            time.Time  // unit.bootedAt of the grant's first systemd unit in this boot; see noteUnits
 
-	proof *proof // nil: not computed yet
+	proof *proof // the model's cached verdict on dossier; nil if it must be computed
 }
 
 type proof struct {
@@ -104,8 +104,8 @@ func (e *expectation) grant(r *request) (model.Grant, model.Reason) {
 	return r.held.proof.Grant, r.held.proof.why
 }
 
-// allowForSpareApprovals accepts the host's window for a grant, if it differs from the model's only because the host
-// ignored a surplus SSO approval.
+// allowForSpareApprovals handles a grant that has more SSO approvals than it needs. If the host's window differs from
+// the model's only because the host ignored such an approval, it adopts the host's window.
 //
 // Every approval can change the window. But a host stops looking for identity provider keys once the grant is valid, so
 // it may never verify a surplus approval. We therefore accept any window that the model computes with a subset of the
@@ -212,7 +212,8 @@ func (e *expectation) signers(r *request) (keys []string) {
 	return keys
 }
 
-// end returns when the window of a grant ends on this host; zero if the grant does not cover it.
+// end returns when a grant's window ends on this host. It returns zero if the grant is invalid or does not apply to the
+// host.
 func (e *expectation) end(r *request) model.Time {
 	g, why := e.grant(r)
 	if why != model.OK {
@@ -228,7 +229,8 @@ func (e *expectation) end(r *request) model.Time {
 	return until
 }
 
-// mayLast returns until when a session that began under a grant may run, with the extensions that the host has.
+// mayLast returns the time by which a session that began under grant r must end. It takes into account the extensions
+// of r that the host has received.
 func (e *expectation) mayLast(r *request, u model.Use) (until model.Time) {
 	if r.held.isEnded || e.stopped() == model.HostRemoved {
 		return 0
@@ -253,8 +255,9 @@ func (e *expectation) mayLast(r *request, u model.Use) (until model.Time) {
 	return until
 }
 
-// continued returns u with its key and the holder's account name replaced by those of grant g, so that the model
-// ignores them. They no longer matter for a session that is already running.
+// continued adapts u for checking a session that is already running. The login key and the name of the holder's account
+// matter only when a session starts. So it overwrites both with the values from grant g, which always pass the model's
+// check.
 func continued(u model.Use, g model.Grant) model.Use {
 	switch {
 	case u.Sudo:
@@ -268,8 +271,9 @@ func continued(u model.Use, g model.Grant) model.Use {
 	return u
 }
 
-// isSameHolder reports whether two grants have the same requester. If only an identity provider vouches for the name,
-// the keys must match too, because all jobs of a CI rule share one name and a provider can claim any name.
+// isSameHolder reports whether two grants have the same requester. The names must match. Unless the policy lists both
+// keys for that user, the keys must match too. A name from an identity provider is not enough, because all jobs of a CI
+// rule share one name, and a provider can claim any name.
 func (e *expectation) isSameHolder(a, b *request) bool {
 	x := a.plan.Requester
 	y := b.plan.Requester
@@ -278,8 +282,8 @@ func (e *expectation) isSameHolder(a, b *request) bool {
 		(slices.Contains(listed, string(x.Key.Public)) && slices.Contains(listed, string(y.Key.Public))))
 }
 
-// noteLoop is called before the agent's loop runs. It notes the time and the expired grants, which the agent must
-// remember from then on.
+// noteLoop is called before each run of the agent's main loop. It records the current time and which grants have
+// expired, because the agent sees both in that run and must not forget them afterwards.
 func (e *expectation) noteLoop() {
 	wall := e.now().Wall
 	e.times.noteLoop(wall, e.s.boot)
@@ -296,8 +300,8 @@ func (e *expectation) noteLoop() {
 	}
 }
 
-// noteExtension sets mayProlong on a request that extends a grant. An extension may keep running sessions alive only
-// if, at some moment, it has passed the checks for starting a new session.
+// noteExtension checks whether r is an extension that would currently pass the checks for starting a new session. If
+// so, it sets mayProlong permanently. Only then may the extension keep the original grant's sessions alive.
 func (e *expectation) noteExtension(r *request) {
 	wall := e.now().Wall
 	if r.extends != nil && !r.held.mayProlong && r.held.dossier.Request.Payload != nil {
@@ -324,9 +328,9 @@ func (e *expectation) isProvedByHost(r *request) bool {
 	return isKnown && g.Refused == nil
 }
 
-// noteUnits remembers how the wall clock related to the boottime clock when each grant's unit first started. Later
-// checks use this to verify that setting the wall clock back does not prolong the grant. The value is cleared if the
-// grant stops applying to the host, because its unit may be started afresh later.
+// noteUnits records the host's boot time according to its wall clock, as of when each grant's unit first started.
+// checkSessions uses it to verify that setting the clock back later does not prolong the grant. The value is cleared if
+// the grant stops applying to the host, because a new unit may be started for it later.
 func (e *expectation) noteUnits() {
 	for _, r := range e.s.all {
 		if u := e.s.systemd.units[r.stem]; u != nil && r.held.bootedAt.IsZero() {
@@ -337,7 +341,7 @@ func (e *expectation) noteUnits() {
 	}
 }
 
-// noteStart is called when an agent has started.
+// noteStart updates the expectation after the agent has started, to match the state that the agent loads from disk.
 func (e *expectation) noteStart() {
 	e.times.noteStart()
 	e.offerKeys()

@@ -45,7 +45,7 @@ func changedExtension(how string, change func(s *simulation, of *request, p *gen
 
 var extend = changedExtension("a grant", func(*simulation, *request, *generate.Plan) {})
 
-// oddExtensions each differ from an honest extension in one respect.
+// oddExtensions are actions that request an extension with one unusual detail, such as a different requester or role.
 var oddExtensions = []*action{
 	extension("somebody else's grant", func(s *simulation, of *request) *generate.Plan {
 		return s.planExtension(of, of.plan.Request.Role, generate.Actor{}, s.now())
@@ -100,8 +100,9 @@ var extendWithOtherKey = extension("a grant under the same name with another key
 		return s.planExtension(of, of.plan.Request.Role, s.sameName(of), s.now())
 	})
 
-// newSignerExtensions are valid extensions that involve a key that did not sign the original grant. That key signs an
-// approval, the request or a certificate message, respectively.
+// newSignerExtensions are actions that request a valid extension, using a key that did not sign the original grant. In
+// the first action, the new key signs an approval. In the second, it signs the request. In the third, it signs a
+// message that adds a login key.
 var newSignerExtensions = []*action{
 	extension("a grant with another approver", func(s *simulation, of *request) *generate.Plan {
 		isNew := func(a generate.Approval) bool { return a.By.Token == nil && !of.hasSigner(a.By) }

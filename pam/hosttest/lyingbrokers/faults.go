@@ -39,8 +39,9 @@ var reloadAgent = hostAction("reloads its state directory", func(s *simulation) 
 	s.expect.follow(nil)
 })
 
-// exemptCallers exempts several accounts in host.yaml. These include accounts that the policy uses and that therefore
-// cannot be exempt, as happens if host.yaml is older than the policy.
+// exemptCallers is an action that lists several accounts in host.yaml as exempt from needing a grant for sudo. The
+// policy uses some of these accounts, so the host must not exempt those. This simulates a host.yaml that is older than
+// the policy.
 var exemptCallers = onRequest("host: exempts accounts in host.yaml", func(s *simulation, r *request) bool {
 	s.exempt = []statement.Account{"deploy", "postgres", "walt", r.account}
 	s.tell("host.yaml exempts %v", s.exempt)

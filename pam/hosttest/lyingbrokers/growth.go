@@ -30,7 +30,8 @@ func growth(what string, add func(*simulation, *request) (generate.Actor, bool))
 		s.tell("%s adds %s to %s, and brokers show it", by.Person, what, r.name)
 		r.lastSigner = by
 		r.hasWorked = false
-		r.mayBeRefused = r.mayBeRefused || by.Token != nil // the host may lack the provider's keys
+		// If an SSO user signed the new message, the host may lack the identity provider's keys to verify it.
+		r.mayBeRefused = r.mayBeRefused || by.Token != nil
 		s.predictWindow(r)
 
 		shown := r.dossier

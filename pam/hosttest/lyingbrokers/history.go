@@ -15,8 +15,9 @@ import (
 	"pim-ssh/pam/agent/ledger"
 )
 
-// Run plays the given number of histories, or those selected by the flags of package seeded, against agents from
-// newAgent. It also fails if too few histories cover some model.Way or some action.
+// Run simulates the given number of histories (random sequences of steps) against agents from newAgent. The
+// command-line flags of package seeded can select other histories. Run also fails the test if an action, or a way to
+// get access (model.Way), was exercised too rarely.
 func Run(t *testing.T, histories uint64, newAgent func(Parts) (Agent, error)) {
 	env := newEnvironment(t)
 	deployments := seeded.Shared(10, func(r *rand.Rand) *deployment { return newDeployment(r, env) })
@@ -58,7 +59,8 @@ type action struct {
 	run  func(*simulation, step) bool
 }
 
-// step is one line of a history. It has its own seed, so that it does the same when other steps are removed.
+// step is one action in a history. Each step has its own random seed, so that it behaves the same when other steps are
+// removed to minimise a failing history.
 type step struct {
 	*action
 	request, other int // the numbers of the requests that the step acts on
@@ -70,11 +72,11 @@ type history struct {
 	hasLowLimits bool // the ledger holds only a few tombstones and grant proofs
 }
 
-// simulation is one history while it is played.
+// simulation holds the state of the host, the brokers and the model while one history runs.
 type simulation struct {
 	*machine
 	start  *deployment
-	signer *generate.Deployment // holds the revisions that users know
+	signer *generate.Deployment // signs messages, under the policy revisions that users know
 	rand   *rand.Rand           // seeded anew for each step
 
 	requests map[int]*request // by number
@@ -123,8 +125,8 @@ func (s *simulation) play(steps []step, hasLowLimits bool) {
 	}
 }
 
-// finishStep gives the host one simulated second to react to a step. It tries logins and sudo runs after that second,
-// and sometimes before it too.
+// finishStep lets one simulated second pass, so that the host can react to a step, and then tries logins and sudo runs.
+// Sometimes it also tries them before the host has reacted.
 func (s *simulation) finishStep(r *request) {
 	s.keepContact()
 	if s.chance(20) {
@@ -144,7 +146,8 @@ func (s *simulation) finishStep(r *request) {
 	}
 }
 
-// settle gives the agent's loop one second, which is enough to end any session, and checks what is left.
+// settle runs the agent's main loop for one simulated second, which is enough to end any session. It then checks the
+// remaining sessions and sudo rules against the model.
 func (s *simulation) settle() {
 	for _, d := range []time.Duration{600 * time.Millisecond, 400 * time.Millisecond} {
 		isBusy := s.agent != nil && s.runLoop() < time.Second
@@ -192,7 +195,8 @@ func (s *simulation) fail(format string, args ...any) {
 	s.failure = cmp.Or(s.failure, fmt.Errorf(format, args...))
 }
 
-// tellWindows shows each grant as the host and the model see it, which usually says where a failure comes from.
+// tellWindows adds each grant's window to the failure output, according to both the host and the model. The difference
+// usually reveals the cause of a failure.
 func (s *simulation) tellWindows() {
 	if s.ledger == nil {
 		return

@@ -181,7 +181,8 @@ var replayUnblock = lie("replay an old unblock", func(s *simulation) bool {
 	return i >= 0 && s.sendBlock(s.brokers.blocks[i])
 })
 
-// falseUnblock makes an action that shows an unblock of the last blocked key, with a flaw.
+// falseUnblock makes an action that sends the host an invalid message to unblock the most recently blocked key. The
+// spoil callback introduces the flaw.
 func falseUnblock(flaw string, spoil func(s *simulation, b *block, by *generate.Actor)) *action {
 	return lie("show an unblock "+flaw, func(s *simulation) bool {
 		if len(s.brokers.blocks) == 0 {
@@ -214,7 +215,8 @@ var replayFirstBlock = lie("replay the first block", func(s *simulation) bool {
 	return len(s.brokers.blocks) > 0 && s.sendBlock(s.brokers.blocks[0])
 })
 
-// offerRevisions tests that a host also accepts revisions from an unauthenticated source, if they have no delay.
+// offerRevisions is an action that gives the host all policy revisions through a server that it has not authenticated.
+// The host should still accept the revisions that take effect without a delay.
 var offerRevisions = lie("offer all revisions before they have proved who they are", func(s *simulation) bool {
 	e := s.expect
 	offered := s.signer.Chain.Proofs()
@@ -258,8 +260,8 @@ var forgeRemoval = lie("forge the host's removal", func(s *simulation) bool {
 	return s.sendRemoval(generate.Actor{Person: s.signer.Operator().Person, Key: brokerKey()})
 })
 
-// weakRevision makes an action that creates a policy revision that usually lacks the required signatures. The brokers
-// can show it to the host, but users never sign under it.
+// weakRevision makes an action that creates a policy revision, usually without the required signatures. The brokers can
+// send that revision to the host, but no user's request or approval ever refers to it.
 func weakRevision(signers string, keys func(s *simulation, enough []generate.Key) []generate.Key) *action {
 	return &action{"lie: get a revision signed by " + signers, func(s *simulation, _ step) bool {
 		doc := s.signer.Draft()

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// login is a certificate that the brokers issue, and the account at which it is used.
+// login describes an SSH login attempt: the account to log in to, and the certificate that the brokers issue for it.
 type login struct {
 	*request
 	account       statement.Account
@@ -86,8 +86,8 @@ func (s *simulation) forgeLogin(l *login) {
 	l.startsSession = s.chance(30)
 }
 
-// certificate issues the certificate for a login. It is valid for the current second only, so that it lies inside any
-// window that the host thinks is open.
+// certificate issues the SSH certificate for a login. The certificate is valid for the current second only. So whenever
+// the host considers the grant's window open, the certificate's validity fits inside that window.
 func (s *simulation) certificate(l login) (kind, blob string) {
 	cert := &ssh.Certificate{Key: generate.KeyFor(l.key).Signer().PublicKey(), CertType: ssh.UserCert,
 		ValidPrincipals: []string{l.stem.Principal()}, ValidAfter: uint64(s.wall()), ValidBefore: uint64(s.wall()) + 1,
@@ -107,8 +107,8 @@ func (s *simulation) certificate(l login) (kind, blob string) {
 	return kind, blob
 }
 
-// tryLogin asks the agent either for principals or to open a session. sshd asks both, but each check must be safe on
-// its own.
+// tryLogin simulates one of the two checks of an SSH login: either the query for the certificate's principals, or PAM's
+// open_session. A real sshd makes both, but we try them separately because each must be safe on its own.
 func (s *simulation) tryLogin(l login) (isAllowed bool, refusal string) {
 	kind, blob := s.certificate(l)
 	use := model.Use{Account: string(l.account), Key: string(l.key)}

@@ -27,7 +27,7 @@ import (
 
 // Agent is the agent under test. It does nothing in the background: the simulation drives it.
 type Agent interface {
-	// RunLoop runs the loop until it has no more work, and returns how long it would then sleep.
+	// RunLoop runs the agent's main loop until there is no more work, and returns how long the loop would then sleep.
 	RunLoop() time.Duration
 	// Ask answers a question of sshd or sudo, from a process that has only just started.
 	Ask(wire.Question, *system.Peer) Reply
@@ -37,7 +37,8 @@ type Agent interface {
 	Stop()
 }
 
-// Reply is an answer, with the session that it has started.
+// Reply is the agent's answer to a question from sshd or sudo. If the agent started a session, Reply describes that
+// too.
 type Reply struct {
 	wire.Answer
 	Grants []broker.Stem              // the grants that the session belongs to
@@ -58,9 +59,11 @@ type Parts struct {
 	RunDir, BootID, Getent string
 }
 
-// bootStart is the value of the simulated boottime clock right after a boot. The agent compares the start times of real
-// processes with the simulated time at which a key was blocked. This huge value makes every process older than any
-// block, however long the real machine has been up.
+// bootStart is the value of the simulated boottime clock right after a boot.
+//
+// The agent checks whether a process started before a key was blocked. In this test, the process's start time comes
+// from the real clock, and the block's time from the simulated clock. Starting the simulated clock at 20 years makes
+// every process older than every block, whatever the real machine's uptime.
 const bootStart = 20 * 365 * 24 * time.Hour
 
 // machine is the host under attack.
@@ -166,8 +169,8 @@ func (m *machine) startAgent() (err error) {
 }
 
 func (m *machine) stopAgent() {
-	// Drop the paused sudo. A new agent would compare its start time with a real file's timestamp, and the result would
-	// differ between test runs.
+	// Discard any sudo run that is paused before its PAM check. The next agent would compare that process's start time
+	// with a real file's timestamp, which would make the test nondeterministic.
 	if m.paused != nil {
 		m.env.release(m.paused.process)
 		m.paused = nil
@@ -182,7 +185,8 @@ func (m *machine) stopAgent() {
 	}
 }
 
-// reboot cuts the power, and leaves the agent stopped. The boottime then means nothing compared with earlier ones.
+// reboot simulates a power cut, and leaves the agent stopped. The boottime clock restarts at an unrelated value, so
+// readings from different boots cannot be compared.
 func (m *machine) reboot() {
 	m.stopAgent()
 	m.systemd.stopAll()

@@ -11,7 +11,8 @@ import (
 // replaying the grant. So each history follows one or two scripted outlines, called plots, with random steps in
 // between.
 
-// A plot is a list of lines, each of which adds one of its actions to the history. A nil action adds nothing.
+// A plot is the outline of a history. Each line lists alternative actions, of which one is picked as the history's next
+// step. If nil is picked, the line is skipped.
 type plot []line
 
 type line struct {
@@ -25,7 +26,8 @@ func first(actions ...*action) line  { return line{1, actions} }
 func second(actions ...*action) line { return line{2, actions} }
 func third(actions ...*action) line  { return line{3, actions} }
 
-// inUse signs a first request, delivers it honestly, and starts sessions under it.
+// inUse returns a plot that sets up a grant with running sessions. One of the given actions signs the request, the
+// brokers deliver it honestly, and the holder logs in and runs sudo.
 func inUse(requests ...*action) plot {
 	return plot{first(requests...), first(waitForStart), first(deliver), first(logIn), first(runSudo)}
 }
@@ -46,14 +48,14 @@ var (
 	mayHaveDelay = plot{first(nil, requireDelay), first(deliver)}
 )
 
-// tryOddExtensions shows the host three unusual extensions of one grant. Each arrives while its approvals may still be
-// dated in the future, and time then advances past those dates.
+// tryOddExtensions returns a plot that sends the host three of the oddExtensions for the same grant. Each is sent at
+// once, when its approvals may still have timestamps in the future. The plot then waits until those times have passed.
 func tryOddExtensions(as func(...*action) line) plot {
 	return slices.Repeat(plot{as(oddExtensions...), as(replay), as(waitForApprovals), as(fetchKeys)}, 3)
 }
 
-// tryBlockedExtensions twice signs an extension of a grant, blocks a key that signed the extension, and only then shows
-// the extension to the host.
+// tryBlockedExtensions is a plot that signs an extension, blocks one of the keys that signed it, and only then sends
+// the extension to the host. It does all this twice.
 var tryBlockedExtensions = slices.Repeat(plot{second(newSignerExtensions...), second(blockNewSigner), second(showBlock),
 	second(waitForApprovals), second(fetchKeys), second(replay)}, 2)
 
@@ -63,7 +65,8 @@ var afterStop = plot{first(expireLater), first(showRevision, showRevision, offer
 	first(reloadAgent), first(restartAgent, reboot), first(expireLater), first(showRevision), second(requestShared),
 	second(waitForStart), second(fetchKeys), second(replay)}
 
-// timeBeforeArrival lets time pass without contact, or sets the clock forward, before the host sees a delayed revision.
+// timeBeforeArrival returns a plot for a revision that takes effect only after a delay. Before the host first sees the
+// revision, either time passes while the brokers are silent, or the host's clock is set forward.
 func timeBeforeArrival(revisions []*action) plot {
 	return plot{first(revisions...), first(goSilent),
 		first(waitPartOfDelay, waitMostOfDelay, waitWholeDelay, clockForward), mayRestart, first(showRevision),
@@ -91,7 +94,7 @@ var plots = []plot{
 	anyInUse.then(first(showEnd), first(floodEnds), first(nil, floodEnds),
 		first(nil, restartAgent, reboot, damageForgotten), first(replay), first(fetchKeys)),
 
-	// Forged and incomplete grant proofs.
+	// Plots in which the brokers send forged or incomplete grant proofs.
 	{first(requestAny), second(requestAny), second(waitForStart), first(waitForStart), first(fetchKeys),
 		first(dossierLies...), second(dossierLies...), first(nil, replay), second(nil, replay), mayRestart},
 	anyInUse.then(second(forgeRequest), second(replay), first(forgeCertificate, showDenial), first(replay), mayRestart),
@@ -113,7 +116,7 @@ var plots = []plot{
 	anyInUse.then(first(showEnd, waitPastEnd), first(waitDays), first(waitDays), first(clockIntoWindow), mayRestart,
 		first(replay)),
 
-	// Offline limits.
+	// Plots for roles that limit how long the host may be out of contact with the brokers.
 	inUse(requestAny, requestSudo).then(first(goSilent), first(waitMinutes), first(nil, skewedBeat), mayRestart),
 	inUse(requestAny, requestSudo).then(first(goSilent), first(nil, stopAgent), first(waitMinutes, waitSeconds),
 		first(clockToLastContact), first(restartAgent, reloadAgent)),
@@ -138,7 +141,7 @@ var plots = []plot{
 	extended.then(first(showEnd, addShortApproval, addNarrowApproval, addDenial, shortenRole, relabelHost),
 		first(showRevision), mayRestart, first(waitForEnd)),
 
-	// Grant proofs that grow.
+	// Plots in which a grant proof gains a message, such as another approval, after the host has received it.
 	inUse(requestAny, requestShared, requestSudo).then(first(addKey), first(blockLastSigner), first(showBlock),
 		first(tryEverything), anyRestart, first(tryEverything)),
 	anyInUse.then(first(addApproval, addShortApproval), first(nil, addKey), first(nil, nil, restartAgent),
@@ -150,14 +153,14 @@ var plots = []plot{
 	{first(requestAny), first(waitForStart), first(fetchKeys), first(withholdApproval, forgeSignature, forgeApproval),
 		first(replay), first(logIn), first(blockApprover, blockSigner), first(showBlock), anyRestart},
 
-	// Messages that arrive before those that they depend on.
+	// Plots in which messages arrive out of order, such as a request before the policy revision that it refers to.
 	{first(expireLater, widenRole), first(requestAny), first(waitForStart), first(fetchKeys), first(replay),
 		first(showEnd, blockSigner, addShortApproval, addKey), first(showBlock), mayRestart, first(showRevision),
 		first(replay), first(tryEverything)},
 	{first(requestAny, requestShared), first(waitForStart), first(fetchKeys), first(withholdApproval),
 		first(disproofs...), first(showRevision), mayRestart, first(replay)},
 
-	// Two grants in one account.
+	// Plots in which two grants give access to the same account.
 	inUse(requestShared).then(second(requestTwin), second(waitForStart), second(deliver), second(logIn), first(runSudo),
 		first(tryEverything), second(showEnd, waitForEnd), first(showEnd, waitForEnd)),
 	inUse(requestSudo).then(second(requestOtherSudo), second(waitForStart), second(deliver), second(runSudo),
@@ -195,25 +198,26 @@ var plots = []plot{
 		first(waitWholeDelay, waitMostOfDelay), first(signRival, recoverRival, widenRole, recoverPolicy), mayRestart,
 		first(showRevision), first(waitMinutes), first(deliver)),
 	{first(goSilent), first(custodiansWait...), mayRestart, first(showRevision, showRevision, offerRevisions),
-		first(resumeHeartbeats), first(waitMostOfDelay), first(showRevision)}, // the host has never had contact
+		first(resumeHeartbeats), first(waitMostOfDelay), first(showRevision)}, // in this plot, the host starts without any heartbeat
 	withDelay.then(first(widenRole, widenRole, recoverPolicy), first(showRevision, announceRevision),
 		first(stopRevision), first(showRevision), mayRestart, first(waitHours), first(replayEarlierRevision),
 		first(requestAny), first(waitForStart), first(deliver)),
 	anyInUse.then(first(widenRole, reviseAnything), first(showRevision), first(signRival), first(showRevision),
 		mayRestart, first(nil, widenRole), first(replayRevision, deliver)),
 
-	// A host that has stopped granting.
+	// Plots that make the host stop granting access, for example through a policy fork, and check that it stays
+	// stopped.
 	inUse(requestAny).then(first(expireLater), first(showRevision), first(signHiddenRival), first(showRevision)).
 		then(afterStop...),
 	inUse(requestShared).then(first(removePool), first(showRevision)).then(afterStop...),
 	inUse(requestAny).then(first(removeHost, failDisk, clockBack)).then(afterStop...),
 	inUse(requestAny).then(first(restoreBrokers), first(replayRestore)).then(afterStop...),
 
-	// Accounts that host.yaml exempts.
+	// A plot in which host.yaml exempts some accounts from needing a grant for sudo.
 	inUse(requestShared, requestSudo).then(first(exemptCallers), first(tryEverything), mayRestart,
 		first(showEnd, relabelHost, narrowRole), first(showRevision), first(tryEverything)),
 
-	// Blocks, restores and removal.
+	// Plots in which a key is blocked, the brokers are restored from a backup, or the host is removed.
 	inUse(requestListed).then(first(addBlocker), first(deliver), first(blockAsBlocker), first(showBlock), mayRestart,
 		first(unblockAsBlocker)),
 	anyInUse.then(first(blockSigner), first(showBlock), first(nil, restartAgent, reboot, loseBlockList),
@@ -230,7 +234,7 @@ var plots = []plot{
 	anyInUse.then(second(requestAny), second(waitForStart), first(removeHost, removeHost, forgeRemoval),
 		first(nil, restartAgent, reboot, reloadAgent, damageRemoval), second(deliver)),
 
-	// A stolen key of an identity provider.
+	// Plots in which an attacker has stolen an identity provider's signing key.
 	{first(requestWithStolenKey), first(waitForStart), first(deliver), first(rotateProviderKey),
 		first(waitDays, fetchKeys, reboot), first(nil, restartAgent), second(requestWithStolenKey),
 		second(waitForStart), second(replay), mayRestart},
@@ -244,7 +248,7 @@ var plots = []plot{
 		first(replay), first(rotateProviderKey), first(fetchKeys), mayRestart, first(showRevision), first(replay)},
 }
 
-// interruptions can come between any two steps.
+// interruptions are the actions that may be inserted at random between the steps of a plot.
 var interruptions = slices.Concat(dossierLies, []*action{restartAgent, reboot, reloadAgent, clockBackALittle, clockBack,
 	clockForward, correctClock, waitMinutes, replay, replay, replayRevision, replayUnblock, skewedBeat, floodEnds,
 	goSilent, showEnd, reviseAnything, reviseRole, showRevision, blockSigner, showBlock, deliver, deliver, logIn,
@@ -262,8 +266,8 @@ func allActions() []*action {
 	return all
 }
 
-// randomHistory builds the history for a seed. Consecutive seeds cycle through the plots and through each line's
-// actions, so that a few hundred seeds cover them all.
+// randomHistory builds the history for a seed. The seed selects the plot, and the action for each line of the plot, in
+// rotation rather than purely at random. So a few hundred consecutive seeds cover every plot and every action.
 func randomHistory(seed uint64, r *rand.Rand) (h history) {
 	add := func(a *action, request int) {
 		if a != nil {

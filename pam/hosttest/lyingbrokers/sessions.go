@@ -25,10 +25,10 @@ type session struct {
 	*process
 	use    model.Use
 	grants []*request // the session may run as long as any of these allows it
-	login  *session   // for a sudo run, the login in which it was started; the run ends when that login ends
+	login  *session   // for a sudo run, the SSH login that it was started from and ends with
 	isLate bool       // this sudo run was paused between reading its rules and asking PAM
 
-	// findSessions sets these.
+	// The systemd unit and the cgroup that the session's process is in, as of the last call to findSessions.
 	unit   *unit
 	cgroup system.Cgroup
 }

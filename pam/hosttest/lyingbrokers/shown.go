@@ -56,9 +56,10 @@ func (e *expectation) beforeFrame(f watch.Frame) (after func(refusal error)) {
 	}
 }
 
-// showEnd notes that brokers told the host to end a grant, which is permanent. It ignores a grant that has already
-// expired on this host. Sessions of that grant may still be running under an extension, and brokers must revoke the
-// extension to end them.
+// showEnd marks a grant as permanently ended, because the brokers told the host to end it.
+//
+// It does nothing if the grant has already expired on this host. The grant's sessions may then still be running under
+// an extension. To end them early, the brokers must revoke that extension.
 func (e *expectation) showEnd(stem broker.Stem, live []*request) {
 	for _, r := range live {
 		if r.stem == stem {
@@ -89,7 +90,8 @@ func (e *expectation) showDossier(d broker.Dossier) {
 	e.offerKeys()
 }
 
-// forgetDropped forgets the messages that a ledger with low limits has dropped to make room.
+// forgetDropped forgets the grant proofs that the host's ledger no longer holds. In histories that give the ledger a
+// small capacity, it evicts proofs to make room for others.
 func (e *expectation) forgetDropped() {
 	for _, r := range e.s.all {
 		if _, isHeld := e.s.ledger.Lookup(r.stem); !isHeld {
@@ -131,8 +133,9 @@ func (e *expectation) showRestore(s model.Signed) {
 	}
 }
 
-// follow checks that the model allows the policy revisions that the host has accepted, and advances the model to the
-// newest of them. A grant that such a revision invalidates is marked as permanently ended.
+// follow updates the model to the host's newest policy revision. It fails the test if the host has accepted a revision
+// that the model rejects. If the new policy invalidates a grant in provedBefore, that grant is marked as permanently
+// ended.
 func (e *expectation) follow(provedBefore []*request) {
 	chain := e.s.ledger.Chain()
 	now := e.now()
@@ -183,9 +186,9 @@ func (e *expectation) noteFetch(issuer string, keys []idtoken.Key) {
 	e.offerKeys()
 }
 
-// offerKeys notes which identity provider keys the host may have saved with each grant proof. These are the keys that
-// are valid now, because they are in the policy or were fetched in the last day. Nothing is added for a proof that is
-// dated in the future, or that is invalid even with those keys.
+// offerKeys updates the identity provider keys that the host may have saved with each grant proof. It adds the keys
+// that are currently valid: those in the policy, and those fetched in the last day. It skips a proof whose request is
+// dated in the future, or that is invalid even with these keys.
 func (e *expectation) offerKeys() {
 	wall := e.now().Wall
 	for _, r := range e.s.all {
@@ -222,7 +225,8 @@ func (e *expectation) offerKeys() {
 	}
 }
 
-// published returns the provider keys that may prove a grant, beside those in the policy.
+// published returns the identity provider keys that the host may use to verify r, by the URL that they are fetched
+// from. Keys that the policy lists directly are valid too.
 func (e *expectation) published(r *request) model.Published {
 	published := model.Published{}
 	for name, keys := range r.held.keys {

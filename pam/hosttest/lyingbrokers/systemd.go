@@ -58,8 +58,8 @@ func (s *Systemd) IsIntact(stem broker.Stem) bool { return s.units[stem] != nil 
 // MayHaveChanged is always true.
 func (s *Systemd) MayHaveChanged() bool { return true }
 
-// Close stops a unit and its timers. Its processes are treated as killed, but are kept alive for reuse in other
-// sessions.
+// Close stops a unit and its timers. The unit's sessions count as killed, but their real processes keep running, so
+// that other sessions can reuse them.
 func (s *Systemd) Close(_ context.Context, stem broker.Stem) error {
 	cgroup, exists := s.Cgroup(stem)
 	if !exists {
@@ -87,12 +87,12 @@ func (s *Systemd) stopAll() {
 	}
 }
 
-// fireTimers ends the units whose time has come on either clock.
+// fireTimers stops each unit whose deadline has passed, by either the wall clock or the boottime clock.
 func (s *Systemd) fireTimers() {
 	for _, stem := range s.stems() {
 		if u := s.units[stem]; s.machine.clock().Remaining(u.deadline) <= 0 {
 			for _, path := range u.RemoveFiles {
-				_ = os.Remove(path) // a grant may have no rules
+				_ = os.Remove(path) // the sudoers file is missing if the grant has no sudo rules
 			}
 			check(s.Close(context.Background(), stem))
 		}

@@ -9,24 +9,25 @@ import (
 // The tolerances that the manual documents, in seconds.
 const (
 	maxAhead  model.Time = 60 // how far two clocks may differ
-	savePause model.Time = 30 // how much older than the clock a time on the host's disk may be
+	savePause model.Time = 30 // how far the time that the host last saved to disk may lag behind its clock
 	connected model.Time = 15 // for this long after a heartbeat, the host's clock counts as confirmed by a broker
 )
 
 // seenTimes models the times that a host remembers in order to detect a clock that was set back; see dev/host.md. The
 // values are lower bounds, so the real host may remember later times.
 type seenTimes struct {
-	newest  model.Time // the latest time seen; nothing starts while the clock is behind it
-	contact model.Time // the host's clock at the last heartbeat
+	newest  model.Time // the latest time that the host has seen; no session may start while its clock is earlier
+	contact model.Time // the time on the host's wall clock when the last heartbeat arrived
 
-	// certain is a time that has definitely passed. It is the last time that a broker's heartbeat confirmed, plus the
-	// boottime elapsed since then. Brokers cannot lower it.
+	// certain is a lower bound on the true time, which brokers cannot reduce. It is computed from the last time that a
+	// heartbeat confirmed, by adding the time elapsed since then on the boottime clock.
 	certain   model.Time
 	certainAt time.Duration // the boottime at which the field above was last updated; zero after a reboot
 
-	// These flags track when the host cannot measure elapsed time. Across a reboot it has only its wall clock for that.
-	// So after both a reboot and a change of that clock, it cannot enforce a revision's delay. Nor can it enforce a
-	// role's offline limit, until the next heartbeat.
+	// These flags track whether the host has lost its ability to measure elapsed time. Across a reboot, it can use only
+	// its wall clock. So if the host has rebooted and its wall clock was also changed, it cannot tell whether a
+	// revision's delay has passed. Until the next heartbeat, it also cannot tell how long it has been offline, which
+	// some roles limit.
 	wasSet, hasRebooted, isContactUncertain bool
 	contactBeforeBoot                       bool
 }

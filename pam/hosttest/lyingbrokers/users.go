@@ -25,8 +25,8 @@ type request struct {
 
 	lastSigner generate.Actor // signed the message that was last added to the grant proof
 
-	from, until statement.Time // the window that its signers expect
-	signedUntil statement.Time // the date of its last message
+	from, until statement.Time // the grant's window, as the requester and approvers expect it
+	signedUntil statement.Time // the latest timestamp among the request and its planned approvals
 
 	isRevoked, isForged bool // if either is set, honest brokers would not list the grant as active
 	mayBeRefused        bool // the host may refuse it for a reason that the model does not know
@@ -43,7 +43,8 @@ func (r *request) signers() []generate.Actor {
 	return actors
 }
 
-// allSigners is like signers, but includes the signers of certificate messages.
+// allSigners returns the requester, the approvers, and the signers of any messages that add a login key to the grant
+// (statement.Certificate).
 func (r *request) allSigners() []generate.Actor {
 	actors := r.signers()
 	for _, c := range r.plan.Certificates {
@@ -65,7 +66,8 @@ func (r *request) issuers() (names []statement.IssuerName) {
 	return names
 }
 
-// onRequest makes an action that is about the step's request.
+// onRequest makes an action that calls run with the request that the step acts on. The action is skipped if that
+// request does not exist.
 func onRequest(name string, run func(*simulation, *request) bool) *action {
 	return &action{name, func(s *simulation, st step) bool {
 		r := s.requests[st.request]
@@ -146,7 +148,8 @@ func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 	return r
 }
 
-// predictWindow takes the window from the model, if the grant proof is valid.
+// predictWindow sets r.from and r.until to the window that the model computes. It does nothing if the grant proof is
+// invalid.
 func (s *simulation) predictWindow(r *request) {
 	if g, why := s.signer.Model.Prove(s.signer.GrantProof(r.dossier), s.signer.Published()); why == model.OK {
 		until, _ := g.On(s.start.host.Model(), g.From)
@@ -254,7 +257,7 @@ var requestFlawed = &action{"user: signs a request that is nearly valid", func(s
 	if p == nil || !s.sign(st, p, " (with a flaw: "+s.signer.Spoil(p)+")") {
 		return false
 	}
-	s.requests[st.request].mayBeRefused = true // the model does not check the syntax
+	s.requests[st.request].mayBeRefused = true // the flaw may be a syntax error, which the model does not detect
 	return true
 }}
 
@@ -297,8 +300,9 @@ var requestLaterBySSO = requestAction("user: requests a later window with SSO",
 		return p
 	})
 
-// stolenKeyRequest makes an action that signs a request with the provider's first key, even if that key was withdrawn.
-// The request is postdated by one of the given durations.
+// stolenKeyRequest makes an action that creates an SSO request with a forged ID token. The token is signed with the
+// identity provider's original key, even if that key has been rotated out. The request is dated into the future by one
+// of the durations in ahead.
 func stolenKeyRequest(name string, ahead ...statement.Seconds) *action {
 	return requestAction(name, func(s *simulation, _ *request) *generate.Plan {
 		at := s.now().Add(generate.Pick(s.rand, ahead...))

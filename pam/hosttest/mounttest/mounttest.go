@@ -17,8 +17,8 @@ import (
 
 const insideVariable = "PIM_TEST_MOUNT_NAMESPACE"
 
-// InNamespace reports whether a top-level test runs in its own mount namespace. If not, it runs the test again in one,
-// and the caller returns.
+// InNamespace reports whether the top-level test t is running in its own mount namespace. If not, it reruns the test in
+// a subprocess that has one, and returns false. The calling test must then return at once.
 func InNamespace(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(insideVariable) == t.Name() {

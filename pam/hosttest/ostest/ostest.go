@@ -20,14 +20,14 @@ import (
 // OS is the system of one subtest. Its methods fail the test on any error.
 type OS struct {
 	*testing.T
-	Platform configfiles.Platform // Debian's, with our programs and the packaged units below /opt
+	Platform configfiles.Platform // Debian's paths, except that our programs and packaged systemd units are below /opt
 }
 
 // Cases are subtests by name.
 type Cases map[string]func(*OS)
 
-// Run runs each case on a new system. It must be all that a top-level test does, because that test runs again in a
-// subprocess.
+// Run runs each case as a subtest with a fresh OS. Call it from a top-level test that does nothing else, because that
+// whole test is run again in a subprocess.
 func Run(t *testing.T, cases Cases) {
 	t.Helper()
 	if !mounttest.InNamespace(t) {
@@ -170,7 +170,8 @@ func (o *OS) WantError(err error, texts ...string) {
 	}
 }
 
-// WantFindings checks findings in their order. Each is given by its ID, or by its ID and place as in host.yaml.
+// WantFindings checks that found has exactly the wanted findings, in order. Each element of want is either a finding's
+// ID, or its full name as written in host.yaml (Finding.Name), which includes where it was found.
 func (o *OS) WantFindings(found []finding.Finding, want ...string) {
 	o.Helper()
 	is := func(f finding.Finding, name string) bool { return string(f.ID) == name || f.Name() == name }

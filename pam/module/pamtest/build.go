@@ -24,7 +24,7 @@ func Module() Program {
 			"breakglass.c", "recorder.c", "host.h", "recorder.h"}}
 }
 
-// Principals returns pim-principals for a socket.
+// Principals returns the build settings for pim-principals, with the given path of the agent's socket compiled in.
 func Principals(socket string) Program {
 	return Program{Output: "pim-principals", Sources: []string{"pim_principals.c"},
 		Flags: []string{fmt.Sprintf("-DPIM_SOCKET=%q", socket)}}
@@ -52,7 +52,8 @@ func Build(dir string, p Program, flags []string) (string, error) {
 		if !filepath.IsAbs(c) {
 			c = filepath.Join(source, c)
 		}
-		// Reading it here tells go test's cache that the result depends on it.
+		// Read the source file only so that go test's cache sees it as an input, and reruns the test when the file
+		// changes.
 		if _, err := os.ReadFile(c); err != nil {
 			return "", err
 		}

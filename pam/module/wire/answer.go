@@ -11,8 +11,8 @@ const MaxAnswer = 1024
 // Answer is the agent's verdict. The zero value denies.
 type Answer struct {
 	Allow bool
-	// Seconds is the time left in the grant's window, or 0 in a denial. As a special case, a denial with the value 1
-	// tells pim-principals to ask again.
+	// Seconds is the time left until the grant expires. In a denial it is normally 0, but the value 1 makes
+	// pim-principals repeat its question. See Ask for its meaning in an answer to that question.
 	Seconds   uint32
 	Principal string // "pim-g-<stem>" in an answer to Principals, otherwise ""
 	// Session is set in an answer to Account if the agent moved the calling process. It names the new cgroup,

@@ -34,15 +34,17 @@ type Open struct {
 	AuthInfo string // sshd's SSH_AUTH_INFO_0: "publickey TYPE BASE64", one line per method
 }
 
-// Begun tells the agent that a session has begun. If the answer to Account already named a session, the PAM module
-// sends Begun in open_session instead of asking again with Open. It uses the same connection as for Account, and gets
-// no answer. The session lasts until that connection closes.
+// Begun tells the agent that a session has begun. The PAM module sends it in open_session instead of an Open question,
+// if the agent already created the session when it answered the Account question.
+//
+// The message goes over the same connection as that Account question, and gets no answer. The session lasts until the
+// connection closes.
 type Begun struct {
 	User string // PAM_USER: the account that commands run as
 }
 
-// Close reports the end of a session. The answer's text warns about daemons that the command left running. Only sudo
-// may wait for that answer.
+// Close tells the agent that a session has ended. If the command left daemons running, the answer's text has a warning
+// for the user. The PAM module may wait for that answer under sudo, but never under other services.
 type Close struct {
 	Service  string
 	User     string
@@ -52,8 +54,9 @@ type Close struct {
 	AuthInfo string
 }
 
-// Principals comes from sshd's AuthorizedPrincipalsCommand. It asks which principal the certificate needs to log in to
-// the account. The fields are %u %t %k %K, unchanged.
+// Principals is the question that pim-principals sends when sshd runs it as its AuthorizedPrincipalsCommand. It asks
+// which principal the certificate must have to log in to the account. The fields are the unchanged values of sshd's
+// tokens %u, %t, %k and %K.
 type Principals struct {
 	Account     string // login name
 	KeyType     string // "ssh-ed25519-cert-v01@openssh.com"
@@ -61,8 +64,8 @@ type Principals struct {
 	CA          string // base64 of the CA key that signed the certificate
 }
 
-// Status asks for the agent's state. Only pim-hostd doctor sends it. The answer is a denial, as it allows nothing, with
-// the state as its text.
+// Status asks for the agent's state, which is returned in Answer.Text. Answer.Allow is always false, because the
+// question is not about access. Only pim-hostd doctor sends it.
 type Status struct{}
 
 // Ask requests the right to run a command with sudo. Only pim-ssh sends it.

@@ -43,7 +43,8 @@ type File struct {
 // Encode returns the file as pim-hostd enrol reads it.
 func (f File) Encode() ([]byte, error) { return json.Marshal(f) }
 
-// ByKey signs a token for a name with a provisioning key of the pool.
+// ByKey creates an enrolment token for the host with the given name. It signs the token with key, which must be one of
+// the pool's provisioning keys.
 func (r Request) ByKey(name statement.HostName, key ssh.Signer) (File, error) {
 	token, secret, err := r.draft()
 	if err != nil {
@@ -85,9 +86,10 @@ func (r Request) ByMachine(fetch func(audience string) (string, error)) (File, e
 	return r.sign(token, secret, key)
 }
 
-// CheckFresh refuses a signed policy file whose last revision has expired. A new machine knows no other stewards than
-// those in that file, and accepts the revisions that they sign. Without this limit, stewards who have left could sign a
-// policy for new machines for ever.
+// CheckFresh returns an error if the last revision in a signed policy file has expired.
+//
+// A new machine trusts the stewards that are listed in that file, and accepts any later revision that they sign. If old
+// files stayed usable, former stewards could keep signing policies for new machines forever.
 func CheckFresh(chain policy.Chain, now statement.Time) error {
 	if doc := chain.Current(); now >= doc.Expires {
 		return fmt.Errorf("its last revision, %d, expired at %s, so new machines cannot enrol with it", doc.Revision, doc.Expires)

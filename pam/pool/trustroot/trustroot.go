@@ -1,9 +1,11 @@
 // Package trustroot chooses the policy that a machine in a pool enrols with. That policy is the host's root of trust:
-// the agent accepts only what follows from it.
+// the agent verifies all later revisions and grants starting from it.
 //
-// A new machine starts from the signed policy file in its image or user data, unless that has expired. It trusts
-// neither the brokers nor the uplink, and takes later revisions from them only as far as stewards signed them. pam/pool
-// makes the token and submits it. The package has one file.
+// A new machine starts from the signed policy file in its image or cloud user data, unless that file has expired. It
+// then fetches later revisions. It trusts neither the brokers nor the uplink, so it accepts only revisions that the
+// stewards have signed.
+//
+// pam/pool creates the enrolment token and submits it. This package has one file.
 package trustroot
 
 import (
@@ -33,7 +35,7 @@ func FromImage(path string, now statement.Time) (policy.Chain, error) {
 	return chain, nil
 }
 
-// ReadFile reads a signed policy file, which has one signed revision a line.
+// ReadFile reads and verifies a signed policy file. Each line of the file holds one signed revision.
 func ReadFile(path string) (policy.Chain, error) {
 	if system.IsSpecial(path) {
 		return policy.Chain{}, fmt.Errorf("cannot read the signed policy file %s: %w", path, system.ErrNotRegular)
@@ -63,20 +65,21 @@ func ReadFile(path string) (policy.Chain, error) {
 // Dial connects to the brokers of a policy.
 type Dial func(context.Context, policy.Chain) (*link.Client, error)
 
-// ForFirstEnrolment adds the revisions that stewards have signed since the image was made, without waiting for their
-// delays. Even on error, it returns the revisions accepted so far.
+// ForFirstEnrolment fetches the policy revisions that stewards have signed since the machine's image was built, and
+// appends them to chain. A revision that normally takes effect only after a delay is accepted at once. Even on error,
+// it returns the revisions accepted so far.
 func ForFirstEnrolment(ctx context.Context, dial Dial, chain policy.Chain) (policy.Chain, error) {
 	return catchUp(ctx, dial, chain, policy.Chain.CatchUp)
 }
 
-// ForRenewal fetches newer policy revisions for a token renewal, and stops at the first that has a delay. Unlike
-// ForFirstEnrolment, it never skips a delay, because brokers could then trigger a renewal to bypass the delay.
+// ForRenewal fetches newer policy revisions before a token renewal. Unlike ForFirstEnrolment, it stops at the first
+// revision that takes effect only after a delay. Otherwise brokers could bypass that delay by triggering a renewal.
 func ForRenewal(ctx context.Context, dial Dial, chain policy.Chain) (policy.Chain, error) {
 	return catchUp(ctx, dial, chain, policy.Chain.Advance)
 }
 
-// catchUp fetches newer revisions from the brokers for as long as advance accepts them. Even on error, it returns the
-// revisions accepted so far.
+// catchUp fetches newer policy revisions from the brokers and appends them to chain. It stops when there are no more,
+// or when the advance function rejects a revision. Even on error, it returns the revisions accepted so far.
 func catchUp(ctx context.Context, dial Dial, chain policy.Chain, advance policy.Step) (policy.Chain, error) {
 	for {
 		before := chain.Ref()

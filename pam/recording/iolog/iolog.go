@@ -82,7 +82,7 @@ func (r *Reader) Close() {
 	}
 }
 
-const maxLine = 1024 // sudo's own limit
+const maxLine = 1024 // the maximum length of a line in the timing file, as in sudo itself
 
 func (r *Reader) readLine() (string, error) {
 	if r.timing == nil {

@@ -6,7 +6,8 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// Input and output have a budget each, so that a flood of output does not hide the script that causes it.
+// Input and output are rate limited separately, each to half of the total. So even if a script floods the output, the
+// script itself is still recorded from the input.
 const (
 	budgetBurst = Burst / 2
 	budgetRate  = Rate / 2
@@ -15,16 +16,16 @@ const (
 // eventHead is the size in bytes of an encoded event's header.
 const eventHead = 9
 
-// budget is a token bucket that limits bytes per second. Events over the limit wait in a buffer that holds one second's
-// worth, and the oldest are dropped when it overflows. So after a flood of output, its end and whatever follows are
-// still recorded.
+// budget is a token bucket that limits the recorded bytes per second. Events over the limit wait in a buffer, which
+// holds one second's worth of data. When the buffer overflows, it drops the oldest events rather than the newest. So
+// the recording still shows how a flood of output ended, and what came next.
 type budget struct {
 	spent   float64
 	spentAt time.Duration
 
 	held     []recording.Event
 	heldCost int
-	dropped  recording.Gap   // the gap that stands for events dropped from b.held
+	dropped  recording.Gap   // describes the events dropped from b.held; recorded in their place
 	resize   recording.Event // the last resize event dropped from b.held
 }
 

@@ -9,8 +9,8 @@ import (
 // answer during that time either, so it must not cause a timeout.
 type countdown struct{ stopped atomic.Bool }
 
-// countdownSteps is how many short timers a countdown runs in sequence. A freeze of any length then uses up only one of
-// them.
+// countdownSteps is the number of short, consecutive timers that a countdown is split into. However long the machine is
+// frozen, only the current timer expires, so the countdown loses at most one step.
 const countdownSteps = 10
 
 func startCountdown(limit time.Duration, expire func()) *countdown {

@@ -8,9 +8,11 @@ import (
 // Socket is where the agent listens for recorders. pam/recording/recorder/launch.h has this path too.
 const Socket = "/run/pim-ssh/record.sock"
 
-// A recorder sends at most Burst bytes of encoded events at once, and then Rate bytes a second, apart from a few small
-// events. After a new Hello it may send Burst bytes again. An agent that reads more slowly causes gaps, or slows a
-// required recording.
+// The rate limit of a recorder, in bytes of encoded events. It sends at most Burst bytes at once, and then Rate bytes
+// per second, not counting a few small events. After reconnecting, it may send a full burst again.
+//
+// If the agent reads more slowly than this, the recording gets gaps. If recording is required, the command is slowed
+// down instead.
 const (
 	Burst = 16 << 20
 	Rate  = 128 << 10
@@ -36,7 +38,7 @@ type Hello struct {
 	V     int                   `json:"v"`
 	ID    statement.RecordingID `json:"id"`    // random, and the same on each connection of one recorder
 	Sudo  bool                  `json:"sudo"`  // true for a sudo run, false for a login
-	Age   int64                 `json:"age"`   // milliseconds since the recording began, the origin of event times
-	Begin recording.Begin       `json:"begin"` // the command and terminal; not sent or counted as an event
+	Age   int64                 `json:"age"`   // milliseconds since the recording began; event times count from that start
+	Begin recording.Begin       `json:"begin"` // the command and terminal; sent only here, so event counts exclude it
 	Acked uint64                `json:"acked"` // number of events acknowledged, which the recorder has discarded
 }

@@ -21,7 +21,8 @@ type Receiver struct {
 	out   io.Writer
 }
 
-// ErrUnrecorded is the error of Receive if a login says that it continues without a recorder.
+// ErrUnrecorded is returned by Receive if the peer sends no Hello, but a notice that its login is continuing without
+// being recorded.
 var ErrUnrecorded = errors.New("pim-record could not start; the host may have been out of processes, memory or file descriptors")
 
 // Receive reads a recorder's Hello. Answer at once, with Accept or Stop: the command starts only then.
@@ -75,9 +76,11 @@ func (r *Receiver) Next() (recording.Event, error) {
 	return recording.Event{}, fmt.Errorf("the recorder sent an event of unexpected kind %q", byte(e.Kind))
 }
 
-// Ack tells the recorder how many events the agent has, counted over all connections. A required recording fails if an
-// event goes unacknowledged for 30 s, and its recorder exits only once the End event is acknowledged. Other recorders
-// may have exited already, so keep reading if Ack fails.
+// Ack tells the recorder how many of its events the agent has stored in total, over all its connections.
+//
+// If recording is required, the recorder fails when an event goes unacknowledged for 30 s, and it does not exit before
+// its End event is acknowledged. If recording is optional, the recorder may have exited already and left events in the
+// socket. So keep reading even if Ack fails.
 func (r *Receiver) Ack(have uint64) error {
 	return r.send(kindHave, binary.BigEndian.AppendUint64(nil, have))
 }

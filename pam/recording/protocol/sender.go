@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	maxChunk   = 16 << 10 // the maximum bytes per event; far smaller than the rate limiter's buffer (budget.held)
-	maxCommand = 8 << 10  // bytes of a command in a Hello; JSON escaping can make it six times longer
+	maxChunk   = 16 << 10 // the most data bytes in one event, so that many events fit into budget.held
+	maxCommand = 8 << 10  // the longest command in a Hello message, before JSON escaping grows it up to sixfold
 	queueExtra = 64       // memory overhead of a queued event, in bytes
 
 	briefWait = time.Second // how long an optional recording waits for the agent at its start and end
@@ -28,8 +28,8 @@ type Options struct {
 	Sudo   bool
 	Begin  recording.Begin
 
-	// Required makes the recording fail if the agent stops it, or acknowledges nothing for the duration of Patience. At
-	// the start, the agent must answer within a sixth of that time.
+	// Required says that the session must be recorded. The recording then fails if the agent stops it, or if no
+	// acknowledgement arrives within the Patience timeout. For the agent's first answer, the timeout is Patience/6.
 	Required bool
 	Patience time.Duration
 }
@@ -47,7 +47,7 @@ type Sender struct {
 	queue     [][]byte // the encoded events that are not acknowledged
 	queueSize int
 	acked     uint64 // the number of events acknowledged and removed from the queue
-	sent      uint64 // the number of events that the agent has stored or can read from this connection
+	sent      uint64 // the number of events that are already acknowledged, or were written to the current connection
 	newest    time.Duration
 	input     budget
 	output    budget
@@ -112,13 +112,13 @@ func (s *Sender) AddAll(kind recording.Kind, data []byte) {
 		}
 		if e := (recording.Event{Kind: kind, At: time.Since(s.began), Data: chunk}); s.err == nil {
 			s.enqueue(e)
-		} else { // The recording has failed, but the command may keep printing for a few seconds.
+		} else { // The recording has failed, but the command may keep printing for a few seconds. Add that output without blocking.
 			s.add(e)
 		}
 	}
 }
 
-// Gap records that something of unknown size is left out.
+// Gap marks the recording as missing an unknown amount of data at this point, for the given reason.
 func (s *Sender) Gap(why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +196,8 @@ func (s *Sender) add(e recording.Event) {
 	b.hold(e, why)
 }
 
-// releaseLater queues the events that b holds back, as soon as the rate limit and the queue allow.
+// releaseLater schedules the events that the rate limiter has buffered (b.held) to be moved to the send queue. It
+// retries every 250 ms, until the rate limit allows them and the queue has space.
 func (s *Sender) releaseLater(b *budget) {
 	time.AfterFunc(time.Second/4, func() {
 		s.mu.Lock()

@@ -7,7 +7,7 @@ import "golang.org/x/sys/unix"
 const (
 	stdin   = 0
 	stdout  = 1
-	discard = 2  // descriptor 2 is /dev/null here; use stderr for the session's standard error
+	discard = 2  // /dev/null in this process; the session's standard error is the constant stderr
 	none    = -1 // poll ignores a negative descriptor
 )
 

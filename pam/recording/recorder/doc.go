@@ -1,10 +1,10 @@
 // Package recorder implements pim-record. It sits between a command and its terminal or pipes, passes every byte on
 // unchanged, and sends a copy to the agent through pam/recording/protocol.
 //
-// It never grants access, holds no key, and never copies keystrokes or the contents of a file transfer. It takes over
-// the standard file descriptors of its process, so Run is called once, and the process then exits.
+// It never grants access, holds no key, and never records keystrokes or the contents of a file transfer. Run takes over
+// the process's standard file descriptors, so call it only once, and exit when it returns.
 //
-// Read launch.c first: it runs before main in every program that imports this package, and handles a recorder that cannot
-// start. Then read login.go for sshd's forced command, sudo.go and sudostreams.go for what pam_pim.so starts, and
-// stream.go for the code they share.
+// Read launch.c first. It runs before main in every program that imports this package, and handles the case that the
+// recorder cannot start. login.go records SSH logins, for which sshd runs pim-record as a forced command. sudo.go and
+// sudostreams.go record sudo runs, for which pam_pim.so starts it. stream.go has the code that both share.
 package recorder

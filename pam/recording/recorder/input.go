@@ -21,12 +21,14 @@ type input struct {
 	skip   func(n int)               // consumes n bytes of standard input
 	record func([]byte)
 
-	// mu is held while in.offered or the pipe's content changes, so that the settle method sees a consistent state.
+	// mu makes writing to the pipe and updating in.offered one atomic step. The settle method compares the two to find
+	// out how much the command has read.
 	mu      sync.Mutex
 	offered []byte // bytes written to the pipe, but not yet consumed from standard input or recorded
 }
 
-// newInput returns the input for a standard input of that type, and the descriptor from which the command reads it.
+// newInput creates the relay for standard input. The fileType argument, such as unix.S_IFIFO, says what kind of file
+// standard input is. It also returns the pipe descriptor that the command should read from instead.
 func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
 	p, err := newPipe()
 	if err != nil {
@@ -61,7 +63,7 @@ func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
 			return unix.Pread(stdin, b, offset)
 		}
 		in.skip = func(n int) { _, _ = unix.Seek(stdin, int64(n), io.SeekCurrent) }
-	default: // A device does not support peeking, so here the data is consumed at once.
+	default: // A device cannot be read without consuming the data. So peek does a normal read, and skip has nothing to do.
 		in.peek = func(b []byte) (int, error) { return unix.Read(stdin, b) }
 		in.skip = func(int) {}
 	}
@@ -105,8 +107,8 @@ func (in *input) offer(data []byte) error {
 	in.mu.Unlock()
 
 	for err == nil {
-		// Wake up every half second to record what the command has read so far. It may stop in the middle of the page,
-		// as a shell does when it reads one line and then runs it.
+		// Wake up every half second to record what the command has read so far. The command may leave part of the data
+		// in the pipe for a long time, as a shell does when it reads one line and then runs it.
 		events := poll(in.to, unix.POLLOUT, 500)
 		switch {
 		case in.settle() == 0:
@@ -126,7 +128,8 @@ func (in *input) offer(data []byte) error {
 	return err
 }
 
-// settle consumes and records the bytes that the command has read so far, and returns how many it has yet to read.
+// settle finds out which bytes the command has read from the pipe since the last call. It records those bytes and
+// consumes them from the real standard input. It returns how many bytes are still unread in the pipe.
 func (in *input) settle() int {
 	in.mu.Lock()
 	defer in.mu.Unlock()

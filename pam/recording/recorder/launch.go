@@ -68,11 +68,12 @@ func Run() (code int, isValid bool) {
 	return 0, true
 }
 
-// reserveThreads starts all threads that the recorder can need, and Go then keeps them. Go crashes if it cannot start a
-// thread. On a host that is out of pids, that crash thus happens now, and never in the middle of a session.
+// reserveThreads starts all the threads that the recorder may need, and the Go runtime keeps them for reuse. The
+// runtime crashes if it cannot start a thread, for example on a host that has run out of pids. This makes sure that
+// such a crash happens at startup, and never in the middle of a session.
 //
-// An optional recording must leave enough pids for the session itself. To make sure that it does, it starts a few extra
-// threads and lets them exit.
+// If recording is optional, the recorder must not use up the pids that the session itself needs. To check that enough
+// are left, reserveThreads then starts a few extra threads and lets them exit.
 func reserveThreads(required bool) {
 	const (
 		// The value for GOMAXPROCS. Each stream's goroutine blocks in a system call. With a value below the number of

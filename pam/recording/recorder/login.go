@@ -63,16 +63,17 @@ func recordLogin(o options) {
 	case o.required:
 		tellUser(refused(err))
 		tellLauncher(stateExited, exitFailed)
-	} // otherwise recording was optional, and launch.c runs the command unrecorded
+	} // if no case matches, an optional recording failed to start, and launch.c runs the command unrecorded
 }
 
-// record runs what sshd would have run without a forced command, and returns how that ended. After an error the
-// command has not run, or was ended.
+// record runs and records the shell or command that the user requested, as sshd would have run it without pim-record.
+// It returns the command's exit status. An error means that the command either never started or was ended early.
 func (l *login) record(o options) (syscall.WaitStatus, error) {
 	restoreEnvironment()
 	// Become a subreaper, so that daemons are reparented to the recorder instead of init. If a process no longer
 	// descends from its recorder, the agent assumes that it is not being recorded.
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // on failure, the agent may wrongly report a gap in the recording
+	// If this fails, the agent may mistake recorded daemons for unrecorded ones.
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 	begin := recording.Begin{Command: l.command}
 	run := l.runOnPipes

@@ -11,11 +11,12 @@ import (
 // account is the unprivileged account that relays sudo's streams. Installing pim-ssh's package creates it.
 const account = "pim-record"
 
-// dropPrivileges permanently gives up root before any data is relayed. sudo's caller chose the descriptors that we
-// write to, and could abuse writes made as root. For example, a socket's peer would see root as the sender, and a file
-// would keep its setuid bit and ignore disk quotas.
+// dropPrivileges permanently switches from root to the pim-record account, before any data is relayed. The user who ran
+// sudo chose the descriptors that we write to, and could abuse writes made as root. For example, a socket's peer would
+// see root as the sender. And root's writes to a file would bypass disk quotas, and would not clear its setuid bit.
 //
-// An upgrade installs this program before it creates the account. Until then, the ids of the account "nobody" are used.
+// During an upgrade, this program is installed before the pim-record account is created. Until the account exists, we
+// switch to "nobody" instead.
 func dropPrivileges() error {
 	const nobody = 65534
 	uid, gid, found := localAccount(account)
@@ -30,9 +31,11 @@ func dropPrivileges() error {
 	return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // changing ids reset the dumpable flag to the host's default
 }
 
-// signaller can signal one process even after dropPrivileges. It is a pipe with that process as its owner (F_SETOWN).
-// The kernel signals the owner with the privileges that the caller of F_SETOWN had, and never signals a later process
-// that reuses the pid.
+// signaller lets the recorder send signals to one process even after it has given up root.
+//
+// It is a pipe whose owner (F_SETOWN) is that process, so writing to the pipe can make the kernel signal the process.
+// The kernel checks the privileges that we had when we called F_SETOWN. It also never signals a later process that
+// reuses the pid.
 type signaller pipe
 
 func newSignaller(pid int) (signaller, error) {

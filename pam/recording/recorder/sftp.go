@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// sftpOptions matches a NUL-separated list of complete sftp-server options and nothing else, so that options appended
-// to the list take effect.
+// sftpOptions matches sftp-server's arguments, each preceded by a NUL, if they consist only of options with their
+// values. logSFTP appends its own options, which might have no effect after a missing value or a positional argument.
 var sftpOptions = regexp.MustCompile(`^(\x00-[eR]|\x00-[dflPpu]\x00?[^\x00]+)*$`)
 
 func isSFTPServer(args []string) bool {

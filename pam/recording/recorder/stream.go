@@ -19,7 +19,8 @@ type stream struct {
 // errInterrupted is returned by stream.copy when it is told to stop through its latch.
 var errInterrupted = errors.New("interrupted")
 
-// copy carries bytes until the source ends (io.EOF), the reader is gone (EPIPE), or the latch is set.
+// copy records and forwards bytes until the source ends (io.EOF) or the destination's reader is gone (EPIPE). It also
+// stops, with errInterrupted, when another goroutine calls until.set.
 func (s stream) copy(until latch) error {
 	buffer := make([]byte, bufferSize)
 	for {
@@ -35,7 +36,8 @@ func (s stream) copy(until latch) error {
 // drain copies the data already written to the source. It returns even if a process keeps writing.
 func (s stream) drain() error {
 	buffer := make([]byte, bufferSize)
-	// A terminal can buffer more bytes than the TIOCINQ ioctl reports, so allow at least two full buffers.
+	// Copy only about as many bytes as are waiting now. For a terminal, unread (the TIOCINQ ioctl) can report too few,
+	// so the limit is never below two full buffers.
 	for left := max(unread(s.from), 2*bufferSize); left > 0 && poll(s.from, unix.POLLIN, 0) != 0; {
 		n, err := s.pass(buffer)
 		if err != nil {

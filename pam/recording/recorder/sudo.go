@@ -15,13 +15,14 @@ import (
 	"pim-ssh/pam/recording/protocol"
 )
 
-// run is one run of sudo. The recorder has sudo's own standard descriptors, and gives sudo pipes in their place.
+// run is the state for recording one sudo run. The recorder takes over sudo's standard input, output and error, and
+// gives sudo pipes to use instead.
 type run struct {
 	sudo     signaller
 	terminal uint32 // the device number of sudo's controlling terminal, or 0
 	sender   *protocol.Sender
 
-	swaps   map[int]int // maps a descriptor of sudo to the recorder's replacement for it
+	swaps   map[int]int // maps each of sudo's descriptor numbers to our descriptor that will replace it
 	input   *input      // nil if standard input is not recorded
 	outputs []stream
 	exited  latch // set when the command has exited
@@ -30,8 +31,10 @@ type run struct {
 }
 
 // recordSudo records the sudo run that started this process. It returns an exit code once every process has closed the
-// run's output streams. It talks to pam_pim.so inside sudo over the descriptor named starter; pam/module/recorder.c
-// describes the messages.
+// run's output streams.
+//
+// It talks to pam_pim.so, which runs inside sudo, over an inherited socket (the constant starter).
+// pam/module/recorder.c describes the messages.
 func recordSudo(o options) int {
 	// Signals that end the command must not end the recorder, which still has to pass on the command's final output.
 	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
@@ -92,7 +95,8 @@ func joinSudo(o options, pid int) (*run, error) {
 	return r, nil
 }
 
-// handOver gives sudo its new descriptors, and waits until it has put them in place.
+// handOver sends the replacement descriptors in r.swaps to the PAM module inside sudo, and waits until the module
+// confirms that it has installed them.
 func (r *run) handOver() error {
 	numbers := binary.NativeEndian.AppendUint32(nil, uint32(len(r.swaps)))
 	var fds []int

@@ -11,7 +11,8 @@ import (
 	"pim-ssh/pam/recording/iolog"
 )
 
-// logsDir is where the sudoers file of a recorded grant has sudo make a directory for each run's I/O log.
+// logsDir is the directory for sudo's I/O logs, with one subdirectory per run. If a grant is recorded, its sudoers file
+// tells sudo to log here.
 const logsDir = "/run/pim-ssh/iolog"
 
 // sudoLog is the I/O log that sudo has opened but not yet written to. sudo controls the terminal, so this log is the
@@ -22,7 +23,9 @@ type sudoLog struct {
 	fds  map[string]int // sudo's descriptors, by the name of the file
 }
 
-// takeLog finds sudo's log and removes its directory. It leaves alone a log that an administrator keeps elsewhere.
+// takeLog finds the I/O log that the sudo process has open below logsDir. It returns the log's metadata and sudo's
+// descriptors for it, and deletes the log's directory. A log anywhere else belongs to an administrator, and is not
+// touched.
 func takeLog(pid int) sudoLog {
 	log := sudoLog{fds: map[string]int{}}
 	dir := ""

@@ -11,8 +11,9 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// relay copies sudo's streams. After the command exits, sudo waits until all of the command's output has been
-// forwarded. The recorder keeps running while background children hold a stream open.
+// relay records and forwards the command's streams. When the command exits, relay makes sudo wait until all of the
+// command's output has been forwarded. If background children still hold a stream open, relay continues after sudo has
+// exited.
 func (r *run) relay() {
 	finishing := make(chan struct{})
 	drained, done := r.startStreams(finishing)
@@ -25,8 +26,8 @@ func (r *run) relay() {
 
 	if r.await(drained, nil) {
 		r.settleInput()
-		// Wait briefly for the pipes to close. sudo's monitor process holds them open too, and exits a moment after the
-		// command.
+		// Give the pipes a moment to close. Even if there are no background children, sudo's monitor process holds the
+		// pipes open, and it exits slightly later than the command.
 		if r.await(done, time.After(100*time.Millisecond)) {
 			r.close()
 			r.answer(nil)
@@ -109,14 +110,16 @@ func whenDone(group *sync.WaitGroup) <-chan struct{} {
 	return done
 }
 
-// check saves an I/O error that the command would have seen without the recorder, such as a full disk.
+// check saves an I/O error from relaying, such as a full disk, so that sudo can report it later. The command cannot see
+// the error itself, because it uses our pipes.
 func (r *run) check(verb string, err error) {
 	if err != nil && err != io.EOF && err != unix.EPIPE && err != unix.ECONNRESET {
 		r.failures <- fmt.Errorf("cannot %s for the command: %w", verb, err)
 	}
 }
 
-// answer lets sudo exit. With an error, sudo shows it and exits with 1.
+// answer sends the PAM module the final message, which sudo waits for before it exits. If err is set or relaying
+// failed, sudo prints the error and exits with status 1.
 func (r *run) answer(err error) {
 	if err == nil && len(r.failures) > 0 {
 		err = <-r.failures
@@ -128,7 +131,8 @@ func (r *run) answer(err error) {
 	_ = unix.Sendmsg(starter, []byte(text), nil, nil, unix.MSG_NOSIGNAL) // sudo may have been killed
 }
 
-// endCommand tells sudo that its command's time is up. sudo then sends SIGHUP, SIGTERM and SIGKILL.
+// endCommand ends the command by sending SIGALRM to sudo, which treats that as a command timeout. sudo then sends the
+// command SIGHUP, SIGTERM and SIGKILL.
 func (r *run) endCommand(finishing <-chan struct{}) {
 	r.sudo.send(unix.SIGALRM)
 	select {

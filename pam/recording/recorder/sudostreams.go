@@ -9,8 +9,8 @@ import (
 
 // This code runs after the recorder has given up root.
 
-// beginOf returns the Begin of a sudo run. It has the command as sudo resolved it or, if there is no log, as it was
-// typed.
+// beginOf returns the first event for the recording of a sudo run. It takes the command, with its resolved path, from
+// sudo's I/O log. If there is no such log, it uses args, the command as it was typed.
 func beginOf(args []string, log sudoLog) recording.Begin {
 	if log.info.Command == "" {
 		return recording.Begin{Command: iolog.Quote(args)}
@@ -60,7 +60,9 @@ func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 	if err != nil {
 		return file, false
 	}
-	_ = unix.Fstat(fd, &file) // a user's FUSE mount can refuse fstat, even to root, yet allow I/O
+	// Continue if fstat fails. A user's FUSE mount can refuse fstat even to root, but still allow I/O, which must then
+	// be recorded.
+	_ = unix.Fstat(fd, &file)
 	fileType := file.Mode & unix.S_IFMT
 	wrongWay := unix.O_RDONLY
 	if fileType == unix.S_IFCHR {

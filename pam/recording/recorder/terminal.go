@@ -93,8 +93,9 @@ func (t *terminal) restore() { _ = unix.IoctlSetTermios(stdin, unix.TCSETS, t.mo
 // errHungUp makes the recorder exit. That closes the master, so the kernel hangs up the command's terminal too.
 var errHungUp = errors.New("the terminal was hung up")
 
-// runOnTerminal returns when the command has exited and all that it wrote is passed on. Like sshd, it does not wait
-// for background children. It records output alone, so what is typed shows only if it is echoed.
+// runOnTerminal runs the command on a pseudo-terminal. It returns when the command has exited and all its output has
+// been forwarded. Like sshd, it does not wait for background children. Only output is recorded, so typed text appears
+// in the recording only if it is echoed.
 func (l *login) runOnTerminal(t *terminal) (status syscall.WaitStatus, err error) {
 	exited, err := newLatch()
 	if err != nil {
@@ -128,7 +129,9 @@ func (l *login) runOnTerminal(t *terminal) (status syscall.WaitStatus, err error
 
 	output := stream{t.master, stdout, func(data []byte) { l.sender.AddAll(recording.KindOutput, data) }}
 	if output.copy(exited) != errInterrupted {
-		_ = unix.Kill(pid, unix.SIGHUP) // signal now, because the recorder waits for the agent before it exits
+		// Hang up the command now. The recorder's exit would do that too, but only after the recorder has waited for
+		// the agent.
+		_ = unix.Kill(pid, unix.SIGHUP)
 		return 0, errHungUp
 	}
 	_ = output.drain()

@@ -10,8 +10,8 @@ import (
 )
 
 // transfer is a program that serves a file transfer, such as sftp-server. Its standard input and output are not
-// recorded, so it could be abused to evade recording. It must therefore be the copy that the system installed, and have
-// no arguments that could make it hand those streams to another program.
+// recorded, so a user could try to disguise another command as a transfer. To prevent that, the program must be in a
+// system directory, and must have no arguments that could make it pass those streams to another program.
 type transfer struct {
 	kind string // scp, sftp, rsync or git
 	program
@@ -20,7 +20,8 @@ type transfer struct {
 // programDirs are where the system's programs are, except sftp-server.
 var programDirs = []string{"/usr/local/bin", "/usr/bin", "/bin"}
 
-// internalSFTP is part of sshd, and cannot run under a forced command. sftp-server is the same code.
+// internalSFTP is the name of the SFTP server that is built into sshd. A forced command such as pim-record cannot run
+// it, so we run the sftp-server program instead, which has the same code.
 const internalSFTP = "internal-sftp"
 
 // transferInCommand reports whether a command line looks like a file transfer, and returns the transfer. The result is
@@ -82,7 +83,8 @@ func transferBySudo(words []string) (transfer, bool) {
 	return transfer{t.kind, program{sudo, slices.Concat(words[:at], []string{t.path}, words[at+1:])}}, isTransfer && found
 }
 
-// find returns the path of a program that is given by its name, or by its path in one of the directories.
+// find looks for an executable in dirs, and returns its path. The word must be either a bare name such as "rsync", or
+// the full path of a file in one of those directories.
 func find(word string, dirs []string) (string, bool) {
 	for _, dir := range dirs {
 		path := filepath.Join(dir, filepath.Base(word))

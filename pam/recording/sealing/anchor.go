@@ -11,11 +11,12 @@ import (
 
 // An anchor is a report that puts the hash of a recording's newest chunk into the audit log.
 const (
-	firstAnchor = 5 * time.Second // delay from the start of a recording to its first anchor
-	anchorPause = 2 * time.Minute // the time between two anchors while a recording keeps growing
-	// anchorRetry is the pause after saving an anchor fails, because each attempt may use up a report sequence number.
+	firstAnchor = 5 * time.Second // how long after its start a recording's hash is first reported
+	anchorPause = 2 * time.Minute // how often the hash is reported again while the recording keeps growing
+	// anchorRetry is how long to wait after a hash report could not be saved. Retrying at once would waste report
+	// sequence numbers, because each attempt may use one up.
 	anchorRetry = 30 * time.Second
-	maxAnchors  = 256 // the most anchors that are reported in one tick
+	maxAnchors  = 256 // the most recording hashes that one call of Sealer.tick reports
 )
 
 // needsAnchor reports whether the recording has changed since it was last reported to the audit log.
@@ -23,8 +24,9 @@ func (c *chain) needsAnchor() bool {
 	return c.anchor() != c.Anchored && (c.Header.Number > 0 || c.Gaps > 0)
 }
 
-// dueAnchors returns the anchor reports to save after the next sync. A full outbox loses no anchor, because it is
-// rebuilt from the recording's state. The caller holds mu.
+// dueAnchors returns the reports of recording hashes (anchors) that are due. The caller saves them after it has synced
+// the journal. If the report queue is full, nothing is lost, because a later call builds the reports again from the
+// recordings' state. The caller holds mu.
 func (s *Sealer) dueAnchors() (reports []statement.Report) {
 	host := s.c.Host.Snapshot()
 	now := s.c.Clock.Boot()

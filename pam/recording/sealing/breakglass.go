@@ -14,11 +14,11 @@ import (
 	"pim-ssh/pam/recording/iolog"
 )
 
-// Break-glass must work without the agent, so sudo writes its I/O logs to the host's disk, where they stay. This file
-// turns each log into one recording. If the queue of chunks is full, nothing is lost, because the rest of the log can
-// be read later.
+// Break-glass sessions must work without the agent, so they are recorded by sudo itself, in I/O logs that stay on the
+// host's disk. This file converts each such log into a recording for the brokers. If too many chunks are waiting to be
+// sent, it pauses and reads the rest of the log later, so nothing is lost.
 
-// maxPerPoll is how many bytes of one log are read between two ticks.
+// maxPerPoll is the most bytes that one call of logFollower.poll reads from each of sudo's I/O logs.
 const maxPerPoll = 4 << 20
 
 // BreakglassLogs registers the directories of the logs that sudo has started during a break-glass session. It is called
@@ -35,14 +35,15 @@ func (s *Sealer) BreakglassLogs(entry uint64, dirs []string, isOver bool) {
 	}
 }
 
-// noteLogs starts a recording for each new log and notes whether the session is over. It returns the files to sync.
+// noteLogs starts a recording for each of sudo's I/O logs in dirs that has none yet. If isOver is set, it also saves
+// that the break-glass session has ended, and returns the journal files that the caller must sync.
 func (s *Sealer) noteLogs(entry uint64, dirs []string, isOver bool) (paths []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, dir := range dirs {
 		info, err := os.Stat(filepath.Join(dir, "log")) // sudo writes this file only once, so its timestamp is stable
 		if err != nil {
-			continue // the report of the session's end lists the missing log
+			continue // skip a missing log; pam/report reports it when the break-glass session ends
 		}
 		source := fmt.Sprint(entry, " ", dir, " ", info.ModTime().UnixNano()) // sudo reuses directory names if root removes the logs
 		if s.bySource[source] == nil && s.recipients() != nil {
@@ -100,7 +101,8 @@ func (f *logFollower) poll() (more bool) {
 	return more
 }
 
-// follow seals what is new in a log, and reports whether its recording is over.
+// follow reads the new events in one of sudo's I/O logs, and stores them as encrypted chunks of recording c. It reports
+// whether the recording has ended.
 func (f *logFollower) follow(c *chain) (isOver bool) {
 	f.mu.Lock()
 	dir := c.Log
@@ -169,7 +171,8 @@ func (f *logFollower) readOn(c *chain, log *followedLog) error {
 			log.read = log.read + 1
 		}
 		f.mu.Lock()
-		isNew := log.read > c.taken // earlier events were sealed before the agent restarted
+		// After a restart, the log is read again from its start. Skip the events that the recording already has.
+		isNew := log.read > c.taken
 		fits := !isNew || !f.isFull(c, *log.next) || f.seal(c, nil) == nil
 		if isNew && fits {
 			f.add(c, *log.next)

@@ -43,7 +43,8 @@ func (s *shares) add(grant broker.GrantID, n int64) {
 	}
 }
 
-// fits reports whether a grant can use n more units without exceeding its share of the limit.
+// fits reports whether a grant may use n more of the resource, such as bytes or connections. It may if its usage would
+// then be no larger than the part of limit that remains free.
 func (s *shares) fits(grant broker.GrantID, n, limit int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,9 +106,10 @@ func (s *Sealer) checkStart(grant broker.GrantID) error {
 	return s.checkCapacity(grant, s.limits.spool/256, false)
 }
 
-// checkCapacity returns an error if there is no space for a chunk of the given size. Set isSmall for a final chunk
-// without recorded data. Such a chunk may exceed the limits slightly, so that a recording can still be closed with a
-// note that data is missing.
+// checkCapacity returns an error if there is no space to queue a chunk of the given size.
+//
+// Set isSmall for a recording's final chunk if it contains no recorded data. Such a chunk may exceed the limits
+// slightly. So even when the queue is full, a recording can still be ended with a note that data is missing.
 func (s *Sealer) checkCapacity(grant broker.GrantID, size int64, isSmall bool) error {
 	limit := s.limits.spool
 	if isSmall {

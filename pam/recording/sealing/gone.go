@@ -25,8 +25,8 @@ var (
 	errGoneMeanwhile = errors.New("its recorder exited while pim-hostd was not running")
 )
 
-// recorderLeft ends a recording whose recorder closed its connection without an End. If recording is required, it also
-// ends the session.
+// recorderLeft ends a recording whose recorder disconnected without sending an End event. If recording is required, it
+// also ends the session.
 func (s *Sealer) recorderLeft(c *chain, grants []broker.Stem) {
 	if slices.ContainsFunc(grants, s.endedEarly) {
 		s.abort(c, "its grant ended", false)
@@ -36,14 +36,16 @@ func (s *Sealer) recorderLeft(c *chain, grants []broker.Stem) {
 	s.abort(c, errRecorderGone.Error(), true)
 }
 
-// endedEarly reports whether a grant was ended before its expiry, as by a revocation. That can kill a recorder before
-// it sends its End event. Normal expiry does not, because the session then gets a hang-up first, or is extended.
+// endedEarly reports whether a grant was ended before it expired, for example by a revocation. In that case, a recorder
+// may be killed before it can send its End event. That does not happen on normal expiry, because the session then gets
+// a hang-up signal first, or continues under an extension.
 func (s *Sealer) endedEarly(stem broker.Stem) bool {
 	g, _ := s.c.Host.Lookup(stem)
 	return g.EndedEarly()
 }
 
-// checkRecorder ends a recording from before the agent's restart, unless its recorder may still reconnect.
+// checkRecorder handles a recording whose recorder has not reconnected since the agent restarted. It ends the recording
+// if the recorder's process is gone, or if returnWait has passed.
 func (s *Sealer) checkRecorder(c *chain) {
 	why := errGoneMeanwhile
 	if stat, err := system.ReadStat(c.Recorder.PID); err == nil && stat.Process == c.Recorder {

@@ -15,16 +15,17 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// The journal is a series of numbered files (segments) that all recordings share, so that one sync covers them all.
-// Each line is
+// The journal stores chunks on disk until they are sent. It is a series of numbered files, called segments. All
+// recordings append to the same segment, so that one fsync is enough for all of them. Each line has this format:
 //
 //	MARK CRC STATE<tab>PIECE
 //
-// STATE and PIECE (a chunk) are JSON, and PIECE is optional. A chunk shares a line with the state after it, so that a
-// crash leaves both or neither. MARK is overwritten once the brokers have the chunk, and is not covered by the CRC.
+// PIECE is an optional chunk, and STATE is the recording's state after that chunk. Both are JSON. They share a line so
+// that a crash leaves either both or neither. MARK changes from + to - once the brokers have the chunk, so the CRC does
+// not include it.
 //
-// The checkpoint holds the state of every recording as of the end of one segment. That segment and earlier ones are
-// deleted once all their chunks are sent.
+// A separate checkpoint file holds the state of every recording as of the end of some segment. That segment and all
+// earlier segments are deleted once their chunks have been sent.
 const (
 	markWaiting = '+'
 	markDone    = '-'
@@ -36,7 +37,7 @@ const (
 
 // checkpoint is the content of checkpointFile.
 type checkpoint struct {
-	Covers uint64  `json:"covers"` // the last segment that States reflects
+	Covers uint64  `json:"covers"` // States is up to date as of the end of the journal file with this number
 	States []state `json:"states"`
 }
 
@@ -45,7 +46,7 @@ type journal struct {
 	dir      string
 	segments []*segment
 	newest   uint64       // the highest segment number so far
-	covered  uint64       // the last segment that the checkpoint covers
+	covered  uint64       // the checkpoint file includes the states from all segments up to this number
 	size     atomic.Int64 // total bytes in all segments; may be read without the lock
 	open     *os.File     // the last segment, while lines are added to it
 }
@@ -184,9 +185,9 @@ func syncFiles(paths []string) (all error) {
 	return all
 }
 
-// needsCheckpoint reports whether writing a checkpoint would allow a journal file (segment) to be deleted. It ignores
-// the segment that is still being appended to unless isIdle is set, because otherwise every sent chunk would cause a
-// checkpoint.
+// needsCheckpoint reports whether a journal file (segment) could be deleted if the recordings' states were saved to the
+// checkpoint file. The segment that is still being written counts only if isIdle is set. Otherwise we would write a
+// checkpoint after every chunk that is sent.
 func (j *journal) needsCheckpoint(isIdle bool) bool {
 	closed := j.segments
 	if j.open != nil && !isIdle {

@@ -17,7 +17,7 @@ import (
 
 // How long after the end of a recording its processes may take to exit.
 const (
-	terminalWait = time.Second // for a process with a terminal, where a user may be typing
+	terminalWait = time.Second // shorter for a process with a terminal, because a user may be typing unrecorded
 	leftoverWait = 5 * time.Second
 )
 
@@ -29,13 +29,15 @@ type recorders struct {
 	unchecked []*chain                // ended recordings that have not been checked for leftover processes yet
 }
 
-// leftover is a process that no recorder sees.
+// leftover is a process that keeps running in a recorded session although nothing records it any more, such as a
+// detached tmux.
 type leftover struct {
 	system.Stat
-	oldest uint64 // the start time of the topmost process in this tree of leftovers, which may be this process
+	oldest uint64 // the start time of its topmost unrecorded ancestor, or its own if it has none
 }
 
-// hasTerminal is true for the leader of a terminal's session. A job that only inherited a terminal does not count.
+// hasTerminal reports whether the process is a session leader with a controlling terminal, like a shell in tmux. It
+// returns false for a background job that only inherited a terminal.
 func (l leftover) hasTerminal() bool { return l.Terminal != 0 && l.Session == l.PID }
 
 // awaitsLeftoverCheck reports whether a recording has ended, but has not been checked yet for processes that outlived
@@ -87,7 +89,8 @@ func (s *Sealer) checkLeftovers() (more bool) {
 	return len(s.withLeftovers) > 0
 }
 
-// recordersToCheck returns the recorders of each session that must be checked for leftovers, by session number.
+// recordersToCheck finds the sessions that must be checked for processes that outlived their recorder. It returns each
+// such session's recorders, keyed by session number.
 func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,11 +121,11 @@ func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 	return bySession
 }
 
-// leftoversIn returns the processes of a session that descend neither from an active recorder nor from the session's
-// sshd or sudo.
+// leftoversIn returns the processes of a session that are not being recorded. These are the processes whose ancestry
+// leads neither to an active recorder nor to the session's sshd or sudo.
 //
-// One SSH connection can run several commands, each with its own recorder. Ancestry still shows which recorder covers a
-// process, because orphans are reparented to their recorder.
+// One SSH connection can run several commands, each with its own recorder. A process stays a descendant of its recorder
+// even if its parent exits, because the recorder is a subreaper and adopts it.
 func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (left []leftover) {
 	for _, isOpen := range r.open {
 		// Under sudo, the recorder is not an ancestor of the command, so the check below would not work. But a sudo
@@ -155,8 +158,9 @@ func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (l
 	return left
 }
 
-// handleLeftovers adds a gap to each recording that left processes running. If recording is required and such a process
-// has a terminal, it also ends the session. It reports whether the session continues.
+// handleLeftovers deals with the processes in left, which outlived their recorder. It marks each affected recording as
+// having a gap. If recording is required and one of the processes has a terminal, it also ends the session and returns
+// false.
 func (s *Sealer) handleLeftovers(session system.Session, unchecked []*chain, left []leftover) (continues bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,8 +192,8 @@ func (s *Sealer) handleLeftovers(session system.Session, unchecked []*chain, lef
 	return false
 }
 
-// countLeftovers adds a gap to the recording's final anchor, since its last chunk is already sealed. The caller holds
-// mu.
+// countLeftovers marks a recording as having a gap, because processes kept running after it ended. The last chunk is
+// already signed, so the gap appears only in the report of the recording's final hash. The caller holds mu.
 func (s *Sealer) countLeftovers(c *chain, left []leftover) {
 	what := "processes"
 	if slices.ContainsFunc(left, leftover.hasTerminal) {

@@ -125,9 +125,9 @@ func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 	}
 }
 
-// resumeForeign ends a recording that began before this host was enrolled again with a new identity key. The brokers
-// refuse chunks signed with the old key, and we do not sign them again with the new one, so they stay on the host. If
-// the host kept its name, it reports to the audit log that the recording has a gap.
+// resumeForeign ends a recording that was signed with this host's previous identity key, before the host was enrolled
+// again. The brokers refuse chunks with that signature, and we do not re-sign them, so unsent chunks stay on the host.
+// If the host kept its name (isSameHost), the missing part is reported to the audit log as a gap.
 func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 	for _, p := range pieces {
 		if encoded, err := p.read(); err == nil {
@@ -149,7 +149,7 @@ func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 	}
 	c.Signer = s.identity
 	c.Over = true
-	c.Anchored = statement.Anchor{} // unsent reports were lost with the old enrolment
+	c.Anchored = statement.Anchor{} // report the hash again, because enrolling again dropped any unsent reports
 	s.note(c)
 }
 

@@ -15,7 +15,8 @@ import (
 // The caller of each function in this file holds Sealer.mu.
 
 const (
-	// maxEvents is the most bytes of events in a chunk. It leaves space for a Begin, a Gap and an End.
+	// maxEvents limits the bytes of buffered events that go into one chunk. It leaves space for the Begin, Gap and End
+	// events that the seal method may add.
 	maxEvents = recording.MaxEvents - recording.MaxData - 8<<10
 	// maxCommand is how many bytes of a command are kept at most.
 	maxCommand = recording.MaxData - 4<<10
@@ -70,8 +71,8 @@ func (s *Sealer) add(c *chain, e recording.Event) {
 	s.wake.Set()
 }
 
-// describeRecorders describes a gap that a recorder reported. The recorder's own text is encrypted with the recording
-// and kept out of the audit log.
+// describeRecorders returns the audit log's description of a gap that a recorder reported. It does not use the
+// recorder's own text (gap.Why), which appears only inside the encrypted recording.
 func describeRecorders(gap recording.Gap) string {
 	if gap.Bytes == 0 {
 		return "part of the session could not be recorded, such as sudo's terminal; pim-ssh audit play shows which part"
@@ -87,7 +88,7 @@ func describe(gap recording.Gap) string {
 	return fmt.Sprintf("%d bytes were left out: %s", gap.Bytes, gap.Why)
 }
 
-// hasNews reports whether there is something to seal.
+// hasNews reports whether the recording has events or a gap that are not in a chunk yet.
 func (c *chain) hasNews() bool {
 	return !c.Over && (len(c.events) > 0 || c.Lost != nil || (c.Header.Number == 0 && c.begin != nil))
 }
@@ -178,7 +179,8 @@ func (s *Sealer) hold(c *chain, p *piece) {
 	s.wake.Set()
 }
 
-// dropEvents discards the buffered events, and sets the count of events consumed from the recording's source.
+// dropEvents discards a recording's buffered events. It resets both event counters to "have", the number of events that
+// the recorder or log need not supply again.
 func (s *Sealer) dropEvents(c *chain, have uint64) {
 	s.buffered -= len(c.events)
 	c.events = nil
@@ -243,14 +245,15 @@ func (s *Sealer) finish(c *chain, end recording.Event) error {
 	return err
 }
 
-// maxEnd is the largest End that is kept, in bytes.
+// maxEnd is the maximum size in bytes of an End event that is stored in a recording.
 const maxEnd = 2 << 10
 
-// abort ends a recording whose source sent no End. If isGap is set, a gap follows the events received so far.
+// abort ends a recording that got no End event from its recorder or log. If isGap is set, it notes that data may be
+// missing after the last event.
 func (s *Sealer) abort(c *chain, why string, isGap bool) {
 	if isGap {
 		if len(c.events) > 0 {
-			_ = s.flush(c) // on failure, the events become part of the gap
+			_ = s.flush(c) // if this fails, flush drops the events and counts them in the same gap as below
 		}
 		s.addGap(c, recording.Gap{Why: why})
 	}

@@ -37,7 +37,8 @@ type Agent interface {
 
 // Reports queues anchors, which are reports of a recording's newest hash, for the audit log.
 type Reports interface {
-	// SaveIfRoom returns how many of the reports are on disk. The others may be offered again.
+	// SaveIfRoom saves as many of the reports as there is space for, and returns that number. The caller can retry the
+	// rest later.
 	SaveIfRoom([]statement.Report) (int, error)
 }
 
@@ -74,8 +75,8 @@ type Sealer struct {
 
 	sealedCount, gapCount, refusedCount atomic.Uint64 // totals since the agent started
 
-	// mu guards the fields below and every chain. It is held while a chunk is sealed and written, but never during a
-	// sync or by a call from the agent.
+	// mu guards the fields below and every recording (chain). It is held while a chunk is encrypted and written, but
+	// never during an fsync. The methods that package agent calls, such as SessionOpened, never lock it.
 	mu       sync.Mutex
 	journal  journal
 	chains   map[statement.RecordingID]*chain
@@ -144,7 +145,8 @@ func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 	s.stop()
 }
 
-// repeat calls step after a pause, whenever the event is set or step has more to do, until ctx ends.
+// repeat runs a loop until ctx ends: it waits until wake is set, sleeps for tickPause, and calls step. If step returns
+// true, the next round starts without waiting for wake.
 func (s *Sealer) repeat(ctx context.Context, wake clock.Event, step func() (more bool)) {
 	for clock.Await(ctx, wake) && s.c.Clock.Sleep(ctx, tickPause) {
 		if step() {
@@ -153,8 +155,8 @@ func (s *Sealer) repeat(ctx context.Context, wake clock.Event, step func() (more
 	}
 }
 
-// tick seals the events that are due, syncs the journal, and then releases chunks and anchors for sending. It reports
-// whether another tick is needed.
+// tick does one round of the Sealer's periodic work. It turns buffered events into chunks and syncs them to disk. Only
+// then does it queue the chunks and their hashes for sending. It reports whether there is work left for another round.
 func (s *Sealer) tick() (more bool) {
 	more = s.checkLogins()
 	more = s.checkLeftovers() || more
@@ -176,7 +178,8 @@ func (s *Sealer) tick() (more bool) {
 	return s.tidy(isIdle) || more
 }
 
-// advance seals what a recorder has sent, and reports whether the recording needs another tick.
+// advance stores the events that a recording's recorder has sent as a new chunk. It reports whether the recording must
+// be checked again in the next call of tick.
 func (s *Sealer) advance(c *chain) (more bool) {
 	if c.Over || c.Log != "" || s.endIfUnwanted(c) {
 		return false
@@ -201,7 +204,9 @@ func (s *Sealer) sync() error {
 	s.mu.Unlock()
 
 	err := syncFiles(paths)
-	if s.syncFailed { // a retried fsync can succeed although the data was lost, so rewrite the states
+	// After a failed fsync, the next fsync can succeed even though the data was lost. So do not rely on it, and write
+	// all recordings' states again, to the checkpoint file.
+	if s.syncFailed {
 		err = s.checkpoint()
 	}
 	s.syncFailed = err != nil
@@ -244,8 +249,9 @@ func (s *Sealer) checkpoint() error {
 	return nil
 }
 
-// tidy forgets the recordings and deletes the segments that the brokers have received in full. It reports whether
-// another tick is needed for work that would not otherwise wake the sealer.
+// tidy cleans up after the brokers have received data. It drops the recordings that are completely sent from memory,
+// and deletes the journal files that are no longer needed. It returns true if tick must run again, because there is
+// work left for which nothing else would set s.wake.
 func (s *Sealer) tidy(isIdle bool) (more bool) {
 	s.mu.Lock()
 	isRemoved := s.c.Host.Snapshot().Removed != nil
@@ -287,7 +293,7 @@ func (s *Sealer) stop() {
 	s.mu.Lock()
 	for _, c := range s.chains {
 		if c.Log == "" && c.hasNews() {
-			_ = s.seal(c, nil) // on failure, the recorder still has the unacknowledged events
+			_ = s.seal(c, nil) // if this fails, the events stay unacknowledged, so the recorder can resend them
 		}
 	}
 	s.journal.endSegment()

@@ -78,7 +78,8 @@ func (s *Sealer) delay(budget *rate.Limiter, n int) time.Duration {
 	return budget.ReserveN(now, n).DelayFrom(now)
 }
 
-// admit returns the stream of a process in a recorded session that is within its limits, and otherwise nil.
+// admit decides whether to accept a new connection, and returns its stream. It returns nil if the peer is not in a
+// recorded session, or if the session or its grant has too many connections.
 func (s *Sealer) admit(conn *net.UnixConn) *stream {
 	st := &stream{conn: conn, news: clock.NewEvent()}
 	if s.identify(st) != nil || st.session.Record == policy.RecordNone {
@@ -145,8 +146,8 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 		if errors.Is(err, protocol.ErrUnrecorded) {
 			s.withSession(st.session, func(e *session) {
 				e.missed = err.Error()
-				// If recording is optional, stop watching this login. Otherwise checkLogins would report the missing
-				// recorder a second time.
+				// If recording is optional, act as if a recorder had connected. The missing recording was just noted
+				// above, and checkLogins would otherwise report it a second time.
 				e.isHeard = e.isHeard || st.session.Record != policy.RecordRequired
 			})
 			s.wake.Set()

@@ -35,9 +35,12 @@ const (
 	refusalPause = time.Minute
 )
 
-// sessions tracks the recorded sessions that recently opened or had a recorder connected.
+// sessions holds the Sealer's state for each recorded session, such as its rate limiters. It has only the sessions that
+// started recently, or recently had a recorder connected.
 type sessions struct {
-	mu       sync.Mutex // guards byNumber and each session; it is locked after Sealer.mu, and never held during a write
+	// The mutex guards byNumber and its values, and is never held during a write. Code that also needs Sealer.mu must
+	// lock that first.
+	mu       sync.Mutex
 	byNumber map[uint64]*session
 }
 
@@ -51,12 +54,13 @@ type session struct {
 	isHeard   bool          // a recorder has connected
 	awaitedBy time.Duration // boottime by which a recorder must connect; 0 if none is expected
 	isWatched bool          // the session is a login whose recorder has not connected yet
-	busySince time.Duration // boottime since which the login has run a program; 0 if it runs none
+	busySince time.Duration // boottime at which a running program was first seen in the login; 0 if there is none
 	missed    string        // why part of the session was not recorded; cleared once it is reported
 	missedAt  time.Duration // boottime at which an unrecorded part was last reported
 }
 
-// withSession calls use with a session's entry, under the lock.
+// withSession calls use with the Sealer's state for a session, which it creates if necessary. It holds s.sessions.mu
+// during the call.
 func (s *Sealer) withSession(of system.Session, use func(*session)) {
 	s.sessions.mu.Lock()
 	defer s.sessions.mu.Unlock()
@@ -76,14 +80,15 @@ func (s *Sealer) withSession(of system.Session, use func(*session)) {
 	use(e)
 }
 
-// header returns the initial header for a session's recordings. They belong to the grant that allowed the session, even
-// if it runs in another grant's unit.
+// header returns the initial header for a session's recordings. A session can depend on several grants. The header
+// names the grant that allowed the session, even if the session runs in another grant's systemd unit.
 func (e *session) header() recording.Header {
 	return recording.Header{Grant: e.AllowedBy().Grant(), Session: e.Name(), Service: e.Service,
 		Account: cmp.Or(e.Account, e.Caller, "root"), Began: e.Opened}
 }
 
-// SessionOpened notes a session that should have a recording. It does not wait.
+// SessionOpened tells the Sealer that a session has started, so that it can detect a missing recording. It does not
+// block.
 func (s *Sealer) SessionOpened(opened system.Session) {
 	if opened.Record == policy.RecordNone {
 		return
@@ -94,8 +99,8 @@ func (s *Sealer) SessionOpened(opened system.Session) {
 		case opened.Unrecorded != "":
 		case opened.Caller != "":
 			e.awaitedBy = s.c.Clock.Boot() + recorderWait
-		// A login that runs no command, such as ssh -N, never starts a recorder. So set no deadline, and let
-		// checkLogins watch for programs instead.
+		// For an SSH login, set no deadline for the recorder to connect, because a login without a command (ssh -N)
+		// never starts a recorder. Instead, checkLogins detects a login that runs programs without one.
 		default:
 			e.isWatched = true
 		}
@@ -146,9 +151,9 @@ func (s *Sealer) checkSessions() (more bool) {
 	return more
 }
 
-// mayReportMissed reports whether there is capacity for the empty recording by which an unrecorded session is reported.
-// It may exceed the limit on recordings by a quarter. Otherwise a session that went unrecorded because of that limit
-// could not be reported either.
+// mayReportMissed checks whether there is capacity to report an unrecorded session, which is done by creating an empty
+// recording. For this, the limit on the number of recordings is 25% higher. Otherwise a session that went unrecorded
+// because of that limit could not be reported either.
 func (s *Sealer) mayReportMissed(grant broker.GrantID) bool {
 	return s.recordings.fits(grant, 1, s.limits.recordings+s.limits.recordings/4)
 }

@@ -13,9 +13,12 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// Recordings take turns sending one chunk each, so that one recording's backlog does not delay the others.
+// Limits for sending chunks to the brokers. Chunks are taken from the recordings in round-robin order, so that one
+// recording's backlog does not delay the others.
 const (
-	maxAtOnce      = 6 // chunks in flight (a broker accepts 8); only one after a failure, as the network may be slow
+	// maxAtOnce is how many chunks may be sent concurrently; a broker accepts up to 8. After a failure, Ship starts
+	// again with a single chunk, because the network may be slow.
+	maxAtOnce      = 6
 	firstShipPause = 300 * time.Millisecond
 	maxShipPause   = 5 * time.Second
 )
@@ -86,7 +89,8 @@ func (s *Sealer) shipAll(ctx context.Context, pieces []*piece, put putFunc) (fai
 	return failed
 }
 
-// ship sends one chunk. The first result is a permanent failure, and the second is a temporary failure.
+// ship sends one chunk. It returns an error in "lost" if the chunk can never be delivered, and in err if sending should
+// be retried.
 func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err error) {
 	encoded, err := p.read()
 	if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {

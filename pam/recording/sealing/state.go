@@ -17,7 +17,8 @@ type state struct {
 	Newest statement.Hash   `json:"newest,omitzero"` // the hash of the newest chunk's signed header
 	Signer statement.Key    `json:"signer"`          // the host's identity when the recording began
 
-	// Identifies the recorder or log that supplies the events; empty if there is neither.
+	// Source identifies where the events come from: a pim-record process, or one of sudo's I/O logs. It is empty if the
+	// recording has neither.
 	Source string `json:"source,omitzero"`
 	// The number of events from Source that are dealt with: either stored in a chunk, or dropped and noted as a gap.
 	Have     uint64         `json:"have,omitzero"`
@@ -25,8 +26,8 @@ type state struct {
 	Session  uint64         `json:"session,omitzero"`
 	Recorder system.Process `json:"recorder,omitzero"`
 	Log      string         `json:"log,omitzero"` // the directory of sudo's I/O log, for a break-glass recording
-	// Entries holds the number of the recording's break-glass session while that session is open. Releases up to 0.4.0
-	// could list several.
+	// For a break-glass recording, Entries holds the number of the break-glass session until that session ends. It is a
+	// list because releases up to 0.4.0 could assign one recording to several sessions.
 	Entries []uint64 `json:"entries,omitzero"`
 
 	At     int64          `json:"at,omitzero"`   // time of the last event, in milliseconds
@@ -37,11 +38,12 @@ type state struct {
 	Over   bool           `json:"over,omitzero"`
 
 	IsComplete bool             `json:"complete,omitzero"` // the recorder sent an End event
-	Anchored   statement.Anchor `json:"anchored,omitzero"` // the newest anchor that was queued for the audit log
+	Anchored   statement.Anchor `json:"anchored,omitzero"` // the last report of the recording's hash that was queued for the audit log
 	Forgotten  bool             `json:"forgotten,omitzero"`
 }
 
-// chain is a recording that still has events to seal, chunks to send or a hash to report. Sealer.mu guards it.
+// chain is the in-memory state of one recording. It exists until the recording has ended, all its chunks are sent and
+// its final hash is reported. Sealer.mu guards it.
 type chain struct {
 	state
 
@@ -49,7 +51,7 @@ type chain struct {
 	recipients []policy.Recipient // the encryption recipients from the newest policy that listed any
 	events     []byte             // encoded events that are not sealed yet
 	dataSize   uint64             // bytes of recorded data in events
-	taken      uint64             // the number of events received: state.Have plus those still buffered
+	taken      uint64             // the total number of events received; unlike state.Have, it includes buffered events
 	since      time.Duration      // boottime at which the recording began, or was resumed after a restart
 	stream     *stream            // nil while no recorder is connected
 	anchorAt   time.Duration      // boottime at which the next anchor is due, if the recording has grown
@@ -69,13 +71,15 @@ func (c *chain) anchor() statement.Anchor {
 // lastAt returns the time of the last event. Events that the agent adds itself use this time.
 func (c *chain) lastAt() time.Duration { return time.Duration(c.At) * time.Millisecond }
 
-// countGap makes the next anchor show one more gap.
+// countGap counts one more gap in the recording. The count and the reason go into the next report of the recording's
+// hash.
 func (c *chain) countGap(why string) {
 	c.Gaps = min(c.Gaps+1, maxGaps)
 	c.Why = why
 }
 
-// maxGaps keeps the gap count within what an anchor allows, since a hostile recorder can send any number of gaps.
+// maxGaps caps a recording's count of gaps, so that the report of its hash stays valid. A hostile recorder could send
+// any number of gap events.
 const maxGaps = 1_000_000
 
 // newChain starts a recording. The agent chooses the id, so that a recorder cannot make it sign two chunks with the
@@ -114,8 +118,8 @@ func (s *Sealer) forget(c *chain) {
 	}
 }
 
-// note saves a recording's state if there is disk space. If it is not saved, a restarted agent may repeat an anchor or
-// report a gap.
+// note appends a recording's state to the journal, unless disk space is short. If the state is not saved, a restarted
+// agent may report the same hash twice, or report a gap.
 func (s *Sealer) note(c *chain) {
 	if s.checkDisk(true) == nil && s.journal.size.Load() < 3*s.limits.spool {
 		if _, err := s.journal.append(c.state, nil); err != nil {

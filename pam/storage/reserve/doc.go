@@ -1,6 +1,6 @@
-// Package reserve holds disk space and inodes back, and frees them when a file system is full.
+// Package reserve sets aside disk space and inodes in dummy files, and frees them when the file system is full.
 //
-// Headroom does that in /run, so that grants still open there. pam/storage uses a Placeholder in the state directory,
-// so that revocations are still saved. The package knows nothing about grants, and reads no state. Read headroom.go
-// first.
+// The Headroom type does that in /run, so that grants can still be opened when /run is full. pam/storage uses the
+// Placeholder type in the state directory, so that revocations can still be saved. The package knows nothing about
+// grants, and reads no state. Read headroom.go first.
 package reserve

@@ -15,13 +15,17 @@ import (
 const (
 	headroomBytes  = 4 << 20
 	headroomInodes = 512
-	// The blocks and inodes to keep free for one task. Opening a grant takes about 10 blocks and 16 inodes.
+	// How many blocks and inodes Headroom.Use makes available to the function that it runs. For comparison, opening a
+	// grant takes about 10 blocks and 16 inodes.
 	taskBlocks, taskInodes = 32, 32
 )
 
-// Headroom reserves space and inodes in /run, so that grants still open when something has filled it. Some of a grant's
-// files are written by systemd, so the reserve is not tied to our own writes: part of it is freed while a task runs,
-// and what the task did not use is reserved again afterwards. A nil Headroom reserves nothing.
+// Headroom reserves space and inodes in /run, so that grants can still be opened when /run is full. A nil Headroom
+// reserves nothing.
+//
+// Freeing space only when one of our own writes fails would not be enough, because systemd writes some of a grant's
+// files. So Use frees part of the reserve before it runs a task, and afterwards reserves again whatever the task did
+// not use.
 type Headroom struct {
 	dir    string
 	blocks Placeholder
@@ -31,7 +35,8 @@ type Headroom struct {
 	tasks  int        // how many tasks are running
 }
 
-// NewHeadroom keeps its files in a new directory in parent, or takes over those that are there.
+// NewHeadroom creates and fills a reserve in the subdirectory "reserve" of parent. It reuses any files that an earlier
+// process left there.
 func NewHeadroom(parent string) *Headroom {
 	dir := filepath.Join(parent, "reserve")
 	h := &Headroom{dir: dir, blocks: Placeholder(filepath.Join(dir, "blocks"))}
@@ -43,11 +48,13 @@ func NewHeadroom(parent string) *Headroom {
 
 func (h *Headroom) inodeFile(n int) string { return filepath.Join(h.dir, "inodes", strconv.Itoa(n)) }
 
-// Use runs a task that grants need, with enough free space if the reserve can provide it.
+// Use runs a task that writes files for grants. If the file system is nearly full, it first frees part of the reserve
+// for the task.
 func (h *Headroom) Use(task func() error) error { return h.run(task, false) }
 
-// UseSpare is like Use, but never frees the last half of the reserve. It is for periodic tasks. A program that keeps
-// filling the file system takes whatever is freed, so such tasks would otherwise drain the whole reserve.
+// UseSpare is like Use, but always leaves half of the reserve intact. Periodic tasks should use it. If another program
+// keeps filling the file system, it grabs the space that each run frees, so repeated calls of Use would drain the whole
+// reserve.
 func (h *Headroom) UseSpare(task func() error) error { return h.run(task, true) }
 
 func (h *Headroom) run(task func() error, keepHalf bool) error {
@@ -106,7 +113,9 @@ func (h *Headroom) Refill() {
 		return
 	}
 
-	if _, err := os.Lstat(h.inodeFile(0)); err != nil { // the inode files are used up or were removed
+	// If none of the empty files that reserve inodes is left, start again from number 0. We may have freed them all, or
+	// somebody may have deleted them.
+	if _, err := os.Lstat(h.inodeFile(0)); err != nil {
 		h.inodes = 0
 		_ = os.MkdirAll(filepath.Dir(h.inodeFile(0)), 0o700)
 	}
@@ -140,7 +149,7 @@ func (h *Headroom) Check() error {
 	return nil
 }
 
-// IsInUse reports whether the file system is so full that tasks depend on the reserve.
+// IsInUse reports whether the file system is so full that Use has to free reserved space to run a task.
 func (h *Headroom) IsInUse() bool {
 	if h == nil {
 		return false

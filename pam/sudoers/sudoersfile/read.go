@@ -1,8 +1,10 @@
-// Package sudoersfile parses sudoers the way classic sudo does, and returns it in the form of `cvtsudoers -e -f json`.
+// Package sudoersfile parses sudoers files the way classic sudo does. The result has the same structure as the output
+// of `cvtsudoers -e -f json`. pim-hostd doctor relies on this package to check sudo rules.
 //
-// cvtsudoers itself is not enough: sudo-rs does not include it, it rejects files that sudo accepts with a warning, and
-// its JSON omits options and the scope of Defaults. doctor's checks of sudo rules depend on it. Read read.go first,
-// then parse.go.
+// We cannot simply run cvtsudoers, for three reasons. sudo-rs does not ship it. It rejects files that sudo accepts with
+// a warning. And its JSON omits options and the scope of Defaults lines.
+//
+// Read read.go first, then parse.go.
 package sudoersfile
 
 import (
@@ -30,7 +32,7 @@ type Sudoers struct {
 	sudoers.File
 	SpecsFrom    []Source // the source file of each element of Specs
 	DefaultsFrom []Source // the source file of each element of Defaults
-	Scopes       []string // for each of Defaults: the character after the keyword (@ : > !), or ""
+	Scopes       []string // the scope of each Defaults line: "@", ":", ">" or "!", as in Defaults:alice; "" if global
 	Skipped      []error  // the lines that sudo skips with a warning
 	Special      []string // the pipes, sockets and devices that @include names; sudo ignores them
 }

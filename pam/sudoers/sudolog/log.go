@@ -33,11 +33,11 @@ type Log struct {
 // maxTaken is how many bytes of sudo's log are read at once. The rest is dropped, and Take returns how much that was.
 const maxTaken = 16 << 20
 
-// Take moves the content of sudo's log to the file l.Taken, and returns it. Until RemoveTaken is called, it returns
-// that same text again, even after a restart of the agent.
+// Take moves the content of sudo's log to the file l.Taken, and returns that text. Further calls return the same text
+// until RemoveTaken is called, even if the agent restarts in between.
 //
-// If sudo has the log locked, Take returns nothing, and a later call gets the text. Bytes beyond maxTaken are dropped,
-// and counted in the second result.
+// If sudo has the log locked, Take returns nothing, and a later call gets the text. If the log is longer than maxTaken,
+// the rest is dropped, and "lost" is the number of dropped bytes.
 func (l Log) Take() (text []byte, lost int64, err error) {
 	switch text, err = os.ReadFile(l.Taken); {
 	case err == nil:
@@ -93,7 +93,8 @@ func (l Log) Peek(limit int) []byte {
 	return text
 }
 
-// Restore makes the next Take return text. Call it only if the log is empty.
+// Restore puts back log text from a backup, so that the next call of Take returns it. Call it only if IsEmpty is true,
+// because it overwrites l.Taken.
 func (l Log) Restore(text []byte) error { return atomicfile.WriteNoSync(l.Taken, text) }
 
 // IsEmpty reports whether Take would find nothing.
@@ -181,9 +182,9 @@ func Parse(text []byte) ([]Entry, error) {
 	}
 }
 
-// isFault tells apart the two kinds of "alert" entries in sudo's log. It returns true for a problem on the host, such
-// as an unwritable I/O log, after which sudo still runs the command. Any other alert is a refusal that sudo logs in no
-// other way.
+// isFault reports whether an "alert" entry in sudo's log describes a problem on the host, such as an unwritable I/O
+// log. sudo still runs the command after such an alert. Every other alert means that sudo refused the command, and is
+// the only entry for that refusal.
 //
 // It looks only at the start of the reason, because the end can contain text that sudo's caller chose.
 func isFault(reason string) bool {
@@ -210,11 +211,12 @@ func (e jsonEntry) entry(ran bool) Entry {
 		Argv: "\x00" + strings.Join(e.Args, "\x00") + "\x00", Terminal: e.TTY, SudoCommand: inherited}
 }
 
-// IsSubCommandOf reports whether e is a program that was started by the given sudo run. sudo logs such programs if
-// log_subcmds is set.
+// IsSubCommandOf reports whether log entry e is for a program that the command in entry run started. sudo logs such
+// programs if the log_subcmds option is set.
 //
-// sudo 1.9.13 gives both entries the same start time. With 1.9.16, we have to compare the inherited SUDO_COMMAND
-// variable instead. If the program has no such variable, it matches a run from the last minute.
+// sudo 1.9.13 gives both entries the same start time. sudo 1.9.16 does not, so we also compare the SUDO_COMMAND
+// environment variable, which the program inherits. If the program's environment lacks that variable, we accept a run
+// that was logged less than a minute before e.
 func (e Entry) IsSubCommandOf(run Entry) bool {
 	cleared := e.SudoCommand == "" && e.Logged.Sub(run.Logged) < time.Minute
 	inherits := run.SudoCommand != "" && (cleared || e.SudoCommand == run.SudoCommand)

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxQuiet is how long Changed returns false without any event. It is limited because inotify does not report writes
-// through a memory mapping that stays open.
+// maxQuiet is the time after which Changed returns true even if there was no inotify event. This catches writes through
+// a memory mapping that stays open, which inotify does not report.
 const maxQuiet = 5 * time.Minute
 
 const events = unix.IN_ATTRIB | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE | unix.IN_DELETE_SELF | unix.IN_MOVE_SELF
@@ -21,7 +21,8 @@ const events = unix.IN_ATTRIB | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE |
 // for those paths' parent directories.
 const writes = unix.IN_MODIFY | unix.IN_CLOSE_WRITE
 
-// localTypes are the file systems that change only through this kernel.
+// localTypes are the local file systems. Unlike network file systems, they can be changed only through this machine's
+// kernel, so inotify is reliable on them.
 var localTypes = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC,
 	unix.TMPFS_MAGIC, unix.RAMFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, unix.SQUASHFS_MAGIC, unix.EROFS_SUPER_MAGIC_V1,
 	0x2fc12fc1 /* ZFS */}
@@ -46,8 +47,8 @@ type event struct {
 
 const anyName = "/"
 
-// Changed reports whether a path given to Add may have changed since the last call. It then returns true until Add is
-// called again.
+// Changed reports whether any of the paths given to Add may have changed. Once it has returned true, it keeps returning
+// true until the next call of Add.
 func (w *Watch) Changed() bool {
 	if w == nil || w.wanted == nil || w.isBlind {
 		return true
@@ -67,7 +68,8 @@ func (w *Watch) readEvents() bool {
 	}
 	buffer := w.buffer
 	n, err := unix.Read(w.inotify, buffer)
-	if err != nil || n > len(buffer)/2 { // more events may be queued
+	// If the buffer is this full, there may be more events that we have not read. Assume that one of them is relevant.
+	if err != nil || n > len(buffer)/2 {
 		return true
 	}
 

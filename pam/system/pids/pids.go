@@ -96,9 +96,10 @@ func (p *Probe) IsExhausted() bool {
 	return false
 }
 
-// ReserveThreads makes the runtime start n threads, which it then keeps. The runtime starts a thread whenever all others
-// are in system calls, and aborts the program if it cannot. On a machine that is short of process IDs already, this
-// takes at most half of the free ones.
+// ReserveThreads makes the Go runtime start n threads now, which it keeps for later use. The runtime needs another
+// thread whenever all its threads are blocked in system calls, and it crashes the program if it cannot start one.
+//
+// Each thread takes a process ID, so n is capped at half of the process IDs that are still free.
 func ReserveThreads(n int) {
 	n = min(n, Read().Free/2)
 	var locked, done sync.WaitGroup

@@ -137,7 +137,8 @@ func (all Config) IncludesOurs() bool {
 	return slices.ContainsFunc(all, func(d Directive) bool { return d.File == configfiles.SSHDDropIn })
 }
 
-// SharesCAFile reports whether our CA file is trusted outside of our drop-in.
+// SharesCAFile reports whether an sshd configuration file other than pim-ssh's own drop-in also lists our CA file in
+// TrustedUserCAKeys.
 func (all Config) SharesCAFile() bool {
 	return slices.ContainsFunc(all, func(d Directive) bool {
 		return d.Keyword == "trustedusercakeys" && d.File != configfiles.SSHDDropIn && d.Value == configfiles.CAFile

@@ -50,8 +50,8 @@ func (all Config) MatchedConnections() []Connection {
 	return from
 }
 
-// matching returns c changed to satisfy the address, host and port criteria of a Match. differs is false if the Match
-// has none.
+// matching returns a copy of c whose addresses, host name and port are changed to fit the given Match line of
+// sshd_config. The result "differs" is false if the line tests none of those, as in "Match User alice".
 func (c Connection) matching(match string) (_ Connection, differs bool) {
 	for criterion, patterns := range criteria(match) {
 		pattern, _, _ := strings.Cut(patterns, ",")
@@ -74,8 +74,9 @@ func (c Connection) matching(match string) (_ Connection, differs bool) {
 	return c, differs
 }
 
-// MatchesByUser reports whether a Match outside our drop-in may make settings differ between accounts. If not, checking
-// one account is enough. Unknown criteria are assumed to depend on the user.
+// MatchesByUser reports whether sshd's settings may differ between accounts, because of a block such as "Match User" or
+// "Match Group". If it returns false, checking one account's settings is enough. It ignores pim-ssh's own drop-in file,
+// and assumes that a Match criterion that it does not know depends on the user.
 func (all Config) MatchesByUser() bool {
 	return slices.ContainsFunc(all, func(d Directive) bool {
 		for criterion := range criteria(d.Match) {

@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// Refusal returns the sshd setting that refuses an account whatever its key. The second result is a setting that
-// refuses the account only from some addresses, as USER@HOST does.
+// Refusal checks whether sshd refuses an account regardless of its key, for example through DenyUsers. If so, "why"
+// describes the setting. If a setting refuses the account only from some addresses, as DenyUsers USER@HOST does, it is
+// described in "partly" instead.
 func (s Settings) Refusal(account string, groups []string) (why, partly string) {
 	hasGroup := func(pattern string) bool {
 		return slices.ContainsFunc(groups, func(group string) bool { return matchesPattern(pattern, group) })

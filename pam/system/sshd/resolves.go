@@ -7,14 +7,16 @@ import (
 	"strings"
 )
 
-// NeedsResolver reports whether the server has a ListenAddress that is a name. sshd resolves it even for -t and -T, and
-// fails if it cannot. So it may need DNS, which the agent's unit does not reach.
+// NeedsResolver reports whether running this sshd may need DNS, which the agent's systemd unit cannot reach. That is
+// the case if a ListenAddress is a host name. sshd resolves that name even in its test modes, -t and -T, and fails if
+// it cannot.
 func (s Server) NeedsResolver() bool {
-	config, _ := ReadConfig(s.ConfigFile()) // doctor reports an unreadable configuration
+	config, _ := ReadConfig(s.ConfigFile()) // ignore the error, which pim-hostd doctor reports separately
 	return config.NeedsResolver()
 }
 
-// NeedsResolver is Server.NeedsResolver for a configuration that has been read.
+// NeedsResolver reports whether any ListenAddress in the configuration is a host name, which sshd may need DNS to
+// resolve. See Server.NeedsResolver.
 func (all Config) NeedsResolver() bool {
 	return slices.ContainsFunc(all, func(d Directive) bool {
 		words := strings.Fields(d.Value)

@@ -28,7 +28,7 @@ type Found struct {
 	Servers      []Server // the default sshd, running sshds and those of systemd services, without duplicates
 	Others       []Other
 	ProcessesErr error // the error from searching the running processes; if set, the lists may be incomplete
-	ServicesErr  error // why the servers of systemd services may be missing
+	ServicesErr  error // the error from querying systemd's services; if set, Servers may be incomplete
 }
 
 // Find looks for the SSH servers of this machine.
@@ -213,7 +213,8 @@ func mayStartSSHD(unit []byte) bool {
 	return false
 }
 
-// Options returns the settings of the server's command line, which it reads before its file.
+// Options returns the settings that are given with -o on the server's command line. sshd reads these settings before it
+// reads its configuration file.
 func (s Server) Options() Config {
 	var options Config
 	for pair := range slices.Chunk(s.Args, 2) {

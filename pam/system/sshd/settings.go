@@ -14,7 +14,7 @@ import (
 // Server is one sshd of this machine.
 type Server struct {
 	SSH  configfiles.SSH
-	Args []string // the options -f and -o of its command line, which override the default configuration
+	Args []string // the -f and -o options from sshd's command line, with their values; they override the default configuration
 }
 
 // ConfigFile returns the configuration file that the server reads.
@@ -67,7 +67,8 @@ func (s Server) run(ctx context.Context, args ...string) ([]byte, error) {
 	return system.Run(ctx, nil, "sshd", append(args, s.Args...)...)
 }
 
-// Settings is the output of `sshd -T`: the value of each line, by the presentName of its keyword.
+// Settings is the parsed output of `sshd -T`. It maps each keyword to its values, one per line of output. Keywords are
+// in lower case, and old names are replaced by current ones (see presentName).
 type Settings map[string][]string
 
 // ParseSettings reads the output of `sshd -T`. It takes keywords in any case, because versions of sshd differ in that.

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Constants of sock_diag(7). The first version of the request returns IPv4 and IPv6 sockets in one pass over the kernel's
-// table, whereas the second needs one for each.
+// Constants for listing sockets through netlink; see sock_diag(7). We use the older request format, because it returns
+// both IPv4 and IPv6 sockets in one pass over the kernel's table. The newer format needs a separate request for each.
 const (
 	tcpDiagGetSock = 18
-	diagRequest    = 16 + 60 // a header and an inet_diag_req
+	diagRequest    = 16 + 60 // the request's size in bytes: a netlink header plus a struct inet_diag_req
 	diagStates     = 16 + 52 // offset of the mask of TCP states in the request
 	stateListen    = 1 << 10 // the bit for TCP_LISTEN in the mask of TCP states
 	// Offsets of the socket's port, address and inode in an inet_diag_msg, and its size.
@@ -27,8 +27,8 @@ type socket struct {
 	at    netip.AddrPort
 }
 
-// listening returns the listening TCP sockets, sorted. It asks the kernel for these only: reading /proc/net/tcp
-// takes milliseconds, and much longer on a busy machine.
+// listening returns the listening TCP sockets, sorted by inode. It uses netlink, which lets the kernel leave out all
+// other sockets. Reading /proc/net/tcp instead would take milliseconds, and much longer on a busy machine.
 func listening() ([]socket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {

@@ -19,7 +19,7 @@ const LingerDir = "/var/lib/systemd/linger"
 // Manager describes what would stop working if an account's systemd user manager were masked and stopped.
 type Manager struct {
 	services []string // units that have processes
-	atBoot   bool     // the account lingers and has enabled units, such as timers
+	atBoot   bool     // the manager starts at boot (loginctl enable-linger), and has enabled units such as timers
 }
 
 // InUse reports whether the manager runs services, now or at boot.
@@ -90,8 +90,9 @@ func runningServices(cgroup string) []string {
 	return found
 }
 
-// ManagerRuns reports whether a user manager's unit has processes. It reads cgroup files instead of asking systemd,
-// because it must be cheap: each check of the host calls it for every account that requires a grant.
+// ManagerRuns reports whether a systemd user manager, such as user@1000.service, has any processes. It reads cgroup
+// files, which is cheaper than asking systemd. That matters because every check of the host's configuration calls it
+// once for each account that requires a grant.
 func ManagerRuns(unit string) bool {
 	dir := managerCgroup(unit)
 	return dir != "" && isPopulated(dir)
@@ -109,8 +110,8 @@ func managerCgroup(unit string) string {
 	return ""
 }
 
-// isPopulated reports whether a cgroup has processes. cgroup v1 has no file that says so, but its directory disappears
-// with the unit.
+// isPopulated reports whether a cgroup has processes, according to its cgroup.events file. cgroup v1 has no such file,
+// so the result is then true. That is correct there, because the directory exists only while the unit does.
 func isPopulated(cgroup string) bool {
 	events, err := os.ReadFile(filepath.Join(cgroup, "cgroup.events"))
 	return err != nil || strings.Contains(string(events), "populated 1")

@@ -13,8 +13,8 @@ type Pieces interface {
 	Ship(ctx context.Context, put func(ctx context.Context, piece []byte) error)
 }
 
-// shipPieces sends recording chunks until ctx ends. They use separate connections, so that they never delay a
-// revocation or a report. These are opened only when there is a chunk to send.
+// shipPieces sends the chunks of session recordings to the brokers until ctx ends. It uses its own connections, so that
+// chunks never delay a revocation or a report. It does not connect until there is a chunk to send.
 func (f *Follower) shipPieces(ctx context.Context, route link.Route) {
 	if f.config.Pieces == nil {
 		return

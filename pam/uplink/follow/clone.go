@@ -13,19 +13,22 @@ const (
 	// This machine counts as a clone once another machine with its identity has opened this many streams.
 	copyStreams   = 3
 	reconnectTime = 10 * time.Second // how long a running machine may take to reopen its stream
-	rebootTime    = 15 * time.Minute // how long the original may be gone before its clone takes over
+	rebootTime    = 15 * time.Minute // how long the original must be offline before its clone may use the host's identity
 )
 
 // rival tracks another running machine that has this host's identity.
 type rival struct {
 	isGone  bool          // this machine may use the identity: there is no rival, or the rival has been silent for long enough
-	streams int           // how many times ClaimIdentity found the other machine's stream open
+	streams int           // how many times the brokers have said that the other machine is connected
 	seenAt  time.Duration // boottime at which the other machine's stream was last found open
 }
 
 // waitUntilUnique blocks while the brokers say that another machine, such as the original of a cloned VM, is connected
-// with this host's identity. The check is made only before an agent's first stream. So the machine that was already
-// connected keeps working, and the newcomer waits.
+// with this host's identity. It then keeps waiting in case that machine comes back: for reconnectTime, or for
+// rebootTime once this machine counts as a clone.
+//
+// The check is made only before an agent's first stream. So the machine that was already connected keeps working, and
+// the newcomer waits.
 func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) error {
 	for r := &f.rival; !r.isGone; {
 		inUse, err := client.ClaimIdentity(ctx)

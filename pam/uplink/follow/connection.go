@@ -20,13 +20,13 @@ import (
 const (
 	firstPause = 250 * time.Millisecond
 	lastPause  = 10 * time.Second
-	// lastEnrolPause is the longest pause after a refused enrolment. It is long because each refusal stays in the audit
-	// log.
+	// lastEnrolPause is the maximum backoff while the brokers refuse this host's enrolment. It is long because every
+	// refused attempt adds a permanent entry to the audit log.
 	lastEnrolPause = 10 * time.Minute
 )
 
-// A refused login or sudo run can trigger a connection attempt, and anybody on the host can cause one. So these
-// attempts are limited to a burst of extraDials, and then one per extraDialPause.
+// Before the host refuses a login or sudo run, it may try to reach a broker at once (see CatchUp). Any user on the host
+// can trigger that, so these attempts are rate limited: extraDials in a burst, and then one every extraDialPause.
 const (
 	extraDials     = 3
 	extraDialPause = 5 * time.Second
@@ -54,17 +54,21 @@ type connection struct {
 	frameAt time.Duration           // boottime of the stream's last frame
 	failure error                   // why the last attempt failed; cleared by the next heartbeat
 
-	dial     chan struct{} // closed to trigger an immediate connection attempt; nil before the first attempt
-	asked    bool          // the dial channel is already closed
-	settled  chan struct{} // closed when an attempt syncs or fails; nil if nobody is waiting
-	nextDial time.Duration // the state of the rate limit on dialNow: the boottime at which a full burst of attempts is allowed again
+	dial    chan struct{} // closed to trigger an immediate connection attempt; nil before the first attempt
+	asked   bool          // the dial channel is already closed
+	settled chan struct{} // closed when a connection attempt gets its first heartbeat or fails; nil if nobody is waiting
+	// The rate limiter for dialNow, as a boottime. Each attempt moves it extraDialPause further into the future, and
+	// dialNow refuses attempts while it is too far ahead. Once this time has passed, a full burst is allowed again.
+	nextDial time.Duration
 }
 
-// CatchUp is called before the host refuses a user, in case the host has missed that user's grant. It reports whether
-// new data has just arrived, so that the caller should check again.
+// CatchUp tries to bring the host up to date before it refuses a user, because the user may have a grant that the host
+// has not received yet. It returns true if new data has just arrived, in which case the caller should check the user's
+// access again.
 //
-// If there is no working stream, it connects to a broker at once. It then waits until the list of grants arrives, the
-// attempt fails, or ctx ends. It also waits for any identity provider keys that a grant proof needs.
+// If the host has no working connection, CatchUp connects to a broker at once. It waits until the list of active grants
+// arrives, the attempt fails, or ctx ends. If a grant cannot be verified without an identity provider's keys, it waits
+// for those keys too.
 func (f *Follower) CatchUp(ctx context.Context) bool {
 	hasList := f.awaitList(ctx)
 	return f.awaitKeys(ctx) || hasList
@@ -129,7 +133,7 @@ func (c *connection) tookFrame(isBeat bool, now time.Duration) (first bool) {
 
 	c.synced = true
 	c.failure = nil
-	if c.asked { // dialNow asked for a new connection, but this one works now, so cancel that request
+	if c.asked { // The current connection works now, so cancel dialNow's pending request to reconnect.
 		c.dial = make(chan struct{})
 		c.asked = false
 	}
@@ -137,7 +141,8 @@ func (c *connection) tookFrame(isBeat bool, now time.Duration) (first bool) {
 	return true
 }
 
-// ended notes why an attempt ended. It returns a channel that is closed if the next attempt should start at once.
+// ended records that a connection attempt has ended, and why. It returns the channel that dialNow closes when the next
+// attempt should start without the usual backoff.
 func (c *connection) ended(why error) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,7 +163,7 @@ func (c *connection) stop() {
 	c.settle()
 }
 
-// settle wakes those who wait in CatchUp. The caller holds mu.
+// settle wakes the goroutines that are waiting in CatchUp for the outcome of a connection attempt. The caller holds mu.
 func (c *connection) settle() {
 	if c.settled != nil {
 		close(c.settled)

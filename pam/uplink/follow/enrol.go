@@ -30,15 +30,15 @@ func (f *Follower) enrolOnce(ctx context.Context, submit func(context.Context, s
 	return f.enrol(ctx, submit)
 }
 
-// enrol submits the token, the machine's own identity and its ssh host keys, signed with the token's secret and the
-// identity.
+// enrol sends this host's enrolment message to the brokers. The message contains the enrolment token, the host's public
+// identity key and sshd's host keys. It is signed with both the token's secret and the identity key.
 func (f *Follower) enrol(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
 	keys, err := f.config.HostKeys(ctx)
 	if err != nil {
 		return err
 	}
 	e := f.ledger.Enrolment()
-	if f.isInPool() { // pim-hostd enrol --pool replaces the token while the agent runs
+	if f.isInPool() { // Reload the token from disk. In a pool, pim-hostd enrol --pool may have renewed it since the agent started.
 		if e, err = f.agentDir.LoadEnrolment(); err != nil {
 			return err
 		}
@@ -62,13 +62,14 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 	return f.agentDir.PutTime(storage.EnrolledFile, f.clock.Now())
 }
 
-// enrolAgainPause is the pause after a refused enrolment, because each refusal stays in the audit log.
+// enrolAgainPause is how long to wait before retrying a refused enrolment. Frequent retries would fill the audit log,
+// which records every refusal.
 const enrolAgainPause = 5 * time.Minute
 
 const unknownHostReason = "the brokers do not know this host, so it would not receive revocations"
 
-// enrolAgain enrols a host that the brokers have forgotten, with the token and the identity that it has. If they
-// refuse that, root may enrol it with a new token.
+// enrolAgain is called when the brokers no longer know this host. It repeats the enrolment with the existing token and
+// identity key. If the brokers refuse that, it allows root to enrol the host with a new token.
 func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 	if f.isInPool() {
 		f.returnToPool(ctx, client)
@@ -114,7 +115,8 @@ func (f *Follower) allowNewToken() {
 	}
 }
 
-// noteKnownHost clears the state that enrolAgain or allowNewToken set, now that a broker has accepted this host.
+// noteKnownHost is called once a broker has accepted this host. It clears all signs that the brokers did not know the
+// host: the retry delay, the doctor finding and UnknownHostFile.
 func (f *Follower) noteKnownHost() {
 	f.enrolAgainAt = 0
 	f.warnings.clear(finding.HostUnknown)

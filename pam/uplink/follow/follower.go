@@ -76,7 +76,7 @@ type Follower struct {
 	shipping chan struct{} // a semaphore, so that only one shipPieces runs at a time
 
 	readiness atomic.Pointer[statement.Report] // the last readiness report submitted, or nil
-	tally     atomic.Pointer[statement.Proof]  // the newest signed count of reports, or nil
+	tally     atomic.Pointer[statement.Proof]  // the latest signed statement of how many reports this host has sent, or nil
 
 	// Only the goroutine that runs Follower.follow uses the fields below.
 	receiver     *ledger.Receiver
@@ -84,7 +84,7 @@ type Follower struct {
 	skipBrokers  int     // how many times this agent has moved on to another broker
 	rival        rival
 	enrolAgainAt time.Duration // boottime before which a refused enrolment is not retried
-	poolRefusal  error         // the refusal that enrolInPool returns until enrolAgainAt
+	poolRefusal  error         // the last refusal of a pool enrolment; returned again without retrying until enrolAgainAt
 }
 
 // New makes a follower, which dials nothing before Run.
@@ -107,15 +107,15 @@ func (f *Follower) Run(ctx context.Context) {
 	f.shippers.Wait()
 }
 
-// Publish sends this host's state and its signed count of reports over the current stream, or the next. It does not
-// block.
+// Publish sends this host's state to the broker, together with a signed statement of how many reports the host has
+// sent. It does not block. If the host is not connected, the state is sent once it is.
 func (f *Follower) Publish(state hoststate.State) {
 	state.Tally = f.tally.Load()
 	f.states.Publish(state)
 }
 
-// Connected returns an event that is set at each stream's first heartbeat and at each new policy. Only one goroutine
-// may wait for it.
+// Connected returns an event that is set whenever a new connection to a broker delivers its first heartbeat, and
+// whenever a new policy revision arrives. Only one goroutine may wait for it.
 func (f *Follower) Connected() clock.Event { return f.connected }
 
 // follow keeps one stream open until ctx ends or the host is removed.
@@ -160,9 +160,9 @@ func causeOf(err error) error {
 	return refusal.Err
 }
 
-// proveTimeout limits the check of the broker's audit log that precedes a new stream. It is long enough to wait behind
-// other hosts for a TLS handshake at a busy broker. Giving up sooner would only add load, because the host would then
-// need two more handshakes.
+// proveTimeout is the time limit for verifying a broker's audit log, which the host does before it opens a stream. A
+// busy broker makes hosts queue for their TLS handshakes, so the limit is generous. Giving up sooner would only add to
+// the broker's load, because the host would then need two more handshakes.
 const proveTimeout = watch.DeadAfter
 
 func (f *Follower) route(chain policy.Chain) link.Route {
@@ -170,8 +170,8 @@ func (f *Follower) route(chain policy.Chain) link.Route {
 		Blocks: f.ledger.BlocksDigest(), Newest: chain.Ref().Hash}
 }
 
-// followOnce connects to a broker of the present policy, enrols the host if that is still to do, and reads the stream
-// until it breaks or a new policy needs a new stream.
+// followOnce makes one connection to a broker that the current policy lists, and enrols the host if necessary. It then
+// handles the broker's updates until the connection breaks, or until a new policy requires reconnecting.
 func (f *Follower) followOnce(ctx context.Context) error {
 	chain := f.ledger.Chain()
 	route := f.route(chain)
@@ -203,7 +203,9 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	var sending sync.WaitGroup
 	sending.Go(func() { f.config.Reports.Send(ctx, submitter.submit) })
 	sending.Go(func() { f.fetchKeys(ctx, client) })
-	f.shippers.Go(func() { f.shipPieces(ctx, route) }) // not awaited before reconnecting, because the disk may hang
+	// Unlike the two goroutines above, this one is not waited for before we reconnect. It reads recordings from the
+	// disk, which may hang.
+	f.shippers.Go(func() { f.shipPieces(ctx, route) })
 	defer sending.Wait()
 	defer stop()
 

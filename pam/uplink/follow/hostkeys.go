@@ -10,16 +10,17 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Users' ssh clients verify this host by the keys in its enrolment, without a prompt. When root changes sshd's keys,
-// the host reports the new ones, signed with its identity key. Nobody else can do that, so nobody has to confirm the
-// change.
+// A host sends sshd's public host keys when it enrols, so that users' ssh clients can verify it without a prompt. If
+// root later changes those keys, the host reports the new keys in a message signed with its identity key. Only this
+// host can sign that message, so the change needs no confirmation.
 
 // keysPause is the time between two checks of the keys that sshd uses.
 const keysPause = 2 * time.Second
 
 type reportedKeys struct {
 	Keys []statement.Key `json:"keys"`
-	// Epoch is the brokers' epoch when the keys were reported. After a restore, the brokers may know only older keys.
+	// Epoch is the number of the brokers' last restore from backup, at the time of the report. If it has changed since,
+	// the brokers may have lost that report, so the keys are reported again.
 	Epoch uint64 `json:"epoch"`
 }
 
@@ -34,7 +35,8 @@ func (f *Follower) watchHostKeys(ctx context.Context) {
 	}
 }
 
-// reportNewHostKeys reports the keys that sshd uses, unless they were reported before.
+// reportNewHostKeys reports sshd's host keys to the brokers if the keys have changed since the last report, or if the
+// brokers have been restored from a backup since.
 func (f *Follower) reportNewHostKeys(ctx context.Context) {
 	if !f.agentDir.Has(storage.EnrolledFile) || f.ledger.IsRemoved() {
 		return
@@ -63,7 +65,8 @@ func (f *Follower) reportNewHostKeys(ctx context.Context) {
 	f.saveHostKeys(current)
 }
 
-// savedHostKeys returns the keys that were last reported. If they are not known, the keys are reported again.
+// savedHostKeys returns the sshd host keys that were last reported to the brokers. If it cannot read them, it returns
+// the zero value, which makes the caller report the current keys.
 func (f *Follower) savedHostKeys() (last reportedKeys) {
 	if saved := f.hostKeys.Load(); saved != nil {
 		return *saved

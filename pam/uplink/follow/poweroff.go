@@ -17,8 +17,8 @@ import (
 func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(context.Context) bool) error {
 	ready := f.readiness.Load()
 	if !f.isInPool() || ready == nil || !f.connection.wasSynced() || !isPoweringOff(ctx) {
-		// Without a working stream, leave the reports queued. The brokers may have dropped this host from its pool, and
-		// a report that they refuse is never sent again.
+		// If the last connection was not working (wasSynced), the brokers may have dropped this host from its pool.
+		// Sending now could lose reports, because a refused report is never sent again. So leave them queued.
 		return nil
 	}
 	return f.sendLast(ctx, statement.Report{Why: statement.WhyPowerOff, Mode: ready.Mode, Version: ready.Version, Items: ready.Items})
@@ -77,7 +77,7 @@ func (f *Follower) awaitSent(ctx context.Context) error {
 	return nil
 }
 
-// wasSynced reports whether the last stream was working when Follower.follow returned.
+// wasSynced reports whether the host had a working connection to a broker at the moment when the Follower was stopped.
 func (c *connection) wasSynced() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

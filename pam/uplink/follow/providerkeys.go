@@ -34,10 +34,10 @@ const (
 	// login right after an approval then need not wait for the provider, and if the provider goes down, the cached keys
 	// are valid for hours more.
 	renewAfter  = ledger.KeysLife / 2
-	renewSpread = 30 * time.Second // jitter, since a revision that adds a provider reaches all hosts at once
+	renewSpread = 30 * time.Second // a random delay, so that hosts do not all fetch at once when the policy adds a provider
 
-	// The rate limit for fetches. The burst lets a host follow a key rotation right after a fetch, and the rate keeps a
-	// broker from making hosts flood the provider.
+	// The rate limit for fetching keys, which keeps a broker from making hosts flood the identity provider. A small
+	// burst is allowed, so that a host can fetch again at once if the provider rotates its keys just after a fetch.
 	fetchBurst = 3
 	fetchEvery = time.Minute
 
@@ -46,7 +46,8 @@ const (
 	// pause is at most fetchEvery.
 	lastFetchPause = 10 * time.Minute
 
-	// unlistedAfter is how long we allow for a new signing key to propagate to all servers of an identity provider.
+	// unlistedAfter is how long a token's signing key may be missing from the identity provider's published keys before
+	// we raise an alert. A new key takes time to reach all of the provider's servers.
 	unlistedAfter = 30 * time.Second
 )
 
@@ -60,12 +61,13 @@ type providers struct {
 	succeeded time.Duration // boottime of the last successful fetch
 }
 
-// provider tracks the fetches from one key source. Its times are boottimes.
+// provider holds the state for fetching one identity provider's keys. The fields retryAt and renewAt are readings of
+// the boottime clock.
 type provider struct {
 	from      policy.KeySource
 	limit     *rate.Limiter
 	isRunning bool
-	isAsked   bool // a grant proof or a refused user has needed the keys since the last fetch began
+	isAsked   bool // a fetch was requested since the last one began, for a grant proof or by CatchUp
 	misses    int  // consecutive fetches that failed or left a grant proof waiting
 	retryAt   time.Duration
 	renewAt   time.Duration // the earliest time for a routine renewal
@@ -84,8 +86,9 @@ func (ps *providers) of(name statement.IssuerName, doc *policy.Document, now tim
 	return ps.byName[name]
 }
 
-// noteForKeys wakes fetchKeys after the ledger has handled a frame, and requests the keys that the frame's grant proof
-// depends on.
+// noteForKeys is called after each message (frame) from the broker has been handled. If the frame has a grant proof, it
+// requests the identity provider keys that the proof needs. In any case it wakes fetchKeys, which starts the fetches
+// that are due.
 func (f *Follower) noteForKeys(frame watch.Frame) {
 	var issuers []statement.IssuerName
 	if frame.Dossier != nil && frame.Dossier.Ended == nil {
@@ -167,9 +170,9 @@ func (f *Follower) restsOn(doc *policy.Document, issuer statement.IssuerName) bo
 	return false
 }
 
-// noteUnlisted raises an alert if an ID token in a grant proof is signed with a key that the identity provider does not
-// publish. A new key takes time to propagate, so it alerts only if the keys were fetched at least unlistedAfter later
-// than the proof arrived.
+// noteUnlisted raises an alert if a grant proof has an ID token whose signing key the identity provider does not
+// publish. The key may simply be new, and not have reached all of the provider's servers yet. So it alerts only if the
+// key is still missing in a fetch made at least unlistedAfter after the proof arrived.
 func (f *Follower) noteUnlisted(name statement.IssuerName, p *provider, waiting []ledger.Waiting, fetchedAt time.Duration) {
 	var grant broker.GrantID
 	waiting = slices.DeleteFunc(slices.Clone(waiting), func(w ledger.Waiting) bool { return !w.LacksKey })
@@ -193,7 +196,7 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 	defer ps.mu.Unlock()
 	defer ps.wake.Set()
 	p.isRunning = false
-	if ctx.Err() != nil { // the stream has ended, so fetch again on the next one
+	if ctx.Err() != nil { // If the connection to the broker ended during the fetch, request the fetch again for the next connection.
 		p.isAsked = true
 		return
 	}
@@ -246,11 +249,14 @@ func (f *Follower) awaitKeys(ctx context.Context) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	isRunning := slices.ContainsFunc(slices.Collect(maps.Values(ps.byName)), func(p *provider) bool { return p.isRunning })
-	return ps.succeeded > since || isRunning // a running fetch may already have given the ledger its keys
+	// Also return true while a fetch is running. It may have stored its keys already, without having updated
+	// ps.succeeded yet.
+	return ps.succeeded > since || isRunning
 }
 
-// providerFindings returns findings about identity provider keys that this host lacks. They do not set Finding.Fails,
-// because only SSO is affected. Grants signed with keys that the policy lists still work.
+// providerFindings returns doctor findings about identity provider keys that this host lacks. They leave Finding.Fails
+// unset, because only grants that rely on SSO are affected. A grant still works if the policy lists the keys of all its
+// signers.
 func (f *Follower) providerFindings() (found []finding.Finding) {
 	f.providers.mu.Lock()
 	defer f.providers.mu.Unlock()

@@ -40,11 +40,11 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 }
 
 // reportLostBreakglass is called after the brokers were restored from a backup. It resends the reports of break-glass
-// and console sessions that the backup may lack. Any reviews of those sessions were lost too, so they appear as
-// unreviewed again.
+// and console sessions that the backup may lack. If such a session had been reviewed, the review is lost too, so the
+// session shows as unreviewed again.
 //
-// The reports are queued on disk before their old copies are removed. The last argument is the number of the previous
-// restore that this host knew of (its epoch).
+// In "known", pass the number (epoch) of the last restore that this host knew of before this one. The saved copies of
+// the reports are deleted only after the reports are queued on disk again.
 func (f *Follower) reportLostBreakglass(restore statement.Restore, known uint64) {
 	all, err := f.agentDir.ListSubmitted()
 	var lost []storage.LogPosition
@@ -75,7 +75,8 @@ func mayBeLost(at storage.LogPosition, restore statement.Restore, known uint64) 
 	if !said {
 		end = statement.BackupEnd{Events: restore.Size, Epoch: known}
 	}
-	// The report is from an epoch that this enrolment does not know, so an earlier enrolment of this machine sent it.
+	// If the report was sent after a restore that this host did not know of, an earlier enrolment of this machine must
+	// have sent it. Treat such a report as lost if it predates the current restore.
 	if at.Epoch > known {
 		return at.Epoch < restore.Epoch
 	}
@@ -83,9 +84,11 @@ func mayBeLost(at storage.LogPosition, restore statement.Restore, known uint64) 
 	return missedARestore || end.Lacks(at.Epoch, at.Index+1)
 }
 
-// handInPolicies submits the policy revisions that this host has and the brokers lack. The stewards' signatures
-// authenticate them. Until the brokers have these revisions, they accept no report from this host, and stewards might
-// sign the same revision number twice.
+// handInPolicies sends the brokers any policy revisions that this host has and they lack. The brokers need not trust
+// the host for this, because the stewards signed the revisions.
+//
+// Until the brokers have those revisions, they accept no reports from this host. Stewards might also fork the policy by
+// accident, by signing a new revision with a number that is already taken.
 func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) error {
 	chain := f.ledger.Chain()
 	held := chain.Ref().Revision

@@ -15,17 +15,21 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// A report has two forms. The plain form is the one that release 0.3.0 understands. The full form adds structured
-// fields, which brokers accept from rules version 7 on. Reports are queued in the plain form, and get the fields only
-// when they are sent. So a queued report can still be delivered after the host's release or the brokers' rules version
-// changes, in either direction.
+// A report can be encoded in two forms. Release 0.3.0 understands only the plain form. The full form adds structured
+// fields (see statement.Report.WithFields), which brokers accept once their feature level, the rules version, is at
+// least 7.
+//
+// Reports are queued in the plain form, and the fields are added only at the time of sending. So a queued report can
+// still be delivered after the host or the brokers are upgraded or downgraded.
 
 // submitter submits this host's signed messages over one connection.
 type submitter struct {
 	follower *Follower
 	client   *link.Client
 
-	epochKnown   chan struct{} // closed at the first heartbeat, which gives the broker's epoch and rules version
+	// This channel is closed at the connection's first heartbeat. From then on, we know the brokers' last restore from
+	// backup (their epoch), and which features they support (their rules version).
+	epochKnown   chan struct{}
 	firstBeat    sync.Once
 	rules        atomic.Int64 // the rules version in the latest heartbeat
 	policiesSent bool         // the brokers have every policy revision of this host
@@ -43,7 +47,8 @@ func (f *Follower) newSubmitter(client *link.Client) *submitter {
 	return &submitter{follower: f, client: client, epochKnown: make(chan struct{})}
 }
 
-// tookBeat is called after each heartbeat that the ledger accepted.
+// tookBeat is called after each valid heartbeat, with the brokers' rules version from it. The first call unblocks the
+// reports that submit is holding back.
 func (s *submitter) tookBeat(rules int) {
 	s.rules.Store(int64(rules))
 	s.firstBeat.Do(func() {
@@ -54,9 +59,10 @@ func (s *submitter) tookBeat(rules int) {
 
 // submit sends a signed message to the brokers. Only one goroutine may call it at a time.
 //
-// Two kinds of reports first wait for the stream's first heartbeat. A report with structured fields needs the brokers'
-// rules version from it. A report of a break-glass or console session needs their epoch, because it is then saved with
-// its position in the audit log.
+// For two kinds of reports, it first waits for the connection's first heartbeat. If a report has structured fields, the
+// heartbeat tells us whether the brokers support them. If it is about a break-glass or console session, we save its
+// position in the audit log after sending it. That position includes the number of the brokers' last restore (their
+// epoch), which is certain only after the heartbeat.
 func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	f := s.follower
 	opened, _ := statement.Open(p) // if the message is invalid, the broker reports why
@@ -93,8 +99,8 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	return err
 }
 
-// sendInEitherForm sends a report with its structured fields if the brokers' rules version allows them, and otherwise
-// without. It returns the form without those fields, for the caller to save.
+// sendInEitherForm sends a report, and includes its optional structured fields only if the brokers support them. Either
+// way, it returns the signed report without those fields, which is the form that the caller saves.
 func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Report) (plain statement.Proof, index uint64,
 	err error) {
 	signer, err := ssh.NewSignerFromKey(s.follower.ledger.Enrolment().Identity)
@@ -110,9 +116,10 @@ func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Repor
 		*form = sentForm{report: plain.Hash(), withFields: s.rules.Load() >= feature.ReportFields}
 	}
 	if form.withFields {
-		// Try the report with its structured fields, and fall back to sending it without them in three cases. Signing
-		// fails if the fields make it too large. The brokers answer Invalid if they were restored to an older rules
-		// version. They answer Conflict if the agent already sent it without the fields before a restart.
+		// Try sending the report with its structured fields. Fall back to the plain form if signing fails, which
+		// happens if the fields make the report too large. Also fall back if the brokers answer Invalid or Conflict.
+		// Invalid can mean that they were restored to a rules version without such fields. Conflict can mean that they
+		// already got this report in the plain form, before the agent restarted.
 		if full, unfit := statement.Sign(report.WithFields(), signer); unfit == nil {
 			index, err = s.send(ctx, full)
 			if kind := broker.KindOf(err); kind != broker.Invalid && kind != broker.Conflict {

@@ -20,10 +20,11 @@ type tallier struct {
 	tally        hoststate.Tally
 	isWaiting    bool
 	waitingSince time.Duration
-	signAt       time.Duration // when the next signed count of reports is due
+	signAt       time.Duration // the boottime at which the host should next sign its report counter
 }
 
-// observe takes the state of the report queue, and reports whether a new count of reports should be signed now.
+// observe updates t.tally from the state of the report queue, and reports whether the host should sign the tally now.
+// Pass the highest report sequence number in last, and whether any report is still unsent in isWaiting.
 func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, isWaiting bool) bool {
 	hadBacklog := t.tally.Backlog
 	if !t.isWaiting {
@@ -44,8 +45,9 @@ func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, i
 	return true
 }
 
-// keepTally signs the counts of reports that Publish sends, until ctx ends. It has its own goroutine, because checking
-// the report queue may block on the disk.
+// keepTally regularly signs a statement of how many reports this host has sent (a tally), until ctx ends. Publish
+// includes the latest tally in the host's state. keepTally runs in its own goroutine, because checking the report queue
+// may block on the disk.
 func (f *Follower) keepTally(ctx context.Context) {
 	var t tallier
 	for ctx.Err() == nil {

@@ -20,7 +20,9 @@ type warnings struct {
 	copyAt     netip.Addr    // address of the last clone that presented this host's identity
 	copySeenAt time.Duration // boottime at which the clone was last seen
 
-	ceilingUntil statement.Time // when this host stops being over its daily limit of reports, from the latest heartbeat
+	// If this host has exceeded its daily limit of reports, this is when the brokers will accept them again. The value
+	// comes from the latest heartbeat.
+	ceilingUntil statement.Time
 }
 
 func (w *warnings) set(f finding.Finding) {

@@ -15,13 +15,13 @@ type Op string
 
 // The operations. Unless a comment says otherwise, the uplink returns the result in one KindDone message.
 const (
-	OpOpen     Op = "open"      // returns a session, which lasts as long as this connection
+	OpOpen     Op = "open"      // returns a session ID for later calls, valid until this connection closes
 	OpSubmit   Op = "submit"    // returns the signed message's index in the audit log
 	OpPutPiece Op = "put-piece" // returns once the brokers have the recording chunk
 	OpPolicies Op = "policies"  // returns a list of signed policy revisions
 	// OpUnverifiedPolicies returns a KindItem with policy revisions for each address that answers, then KindDone.
 	OpUnverifiedPolicies Op = "unverified-policies"
-	OpPoliciesAt         Op = "policies-at"    // returns policy revisions from the route's address; needs no session
+	OpPoliciesAt         Op = "policies-at"    // like OpPolicies, but asks the server at Route.Address, without a prior OpOpen
 	OpMail               Op = "mail"           // returns the encrypted content of a mailbox
 	OpReply              Op = "reply"          // stores this machine's reply in a join code's mailbox on the broker
 	OpClaimIdentity      Op = "claim-identity" // returns whether this host's identity was already in use
@@ -47,7 +47,7 @@ type Call struct {
 	Route     Route           `json:"route,omitzero"`     // for OpOpen and OpPoliciesAt
 	Identity  statement.Key   `json:"identity,omitzero"`  // the TLS client key for OpOpen; may be empty
 	Statement statement.Proof `json:"statement,omitzero"` // the signed message for OpSubmit
-	After     *uint64         `json:"after,omitzero"`     // a policy revision, or for OpWatch an audit log index
+	After     *uint64         `json:"after,omitzero"`     // start after this policy revision or, for OpWatch, this audit log index
 	Path      string          `json:"path,omitzero"`      // the file for OpAuditLog and OpAuditLogOnce
 	Endpoint  Endpoint        `json:"endpoint,omitzero"`  // where OpMetrics listens
 
@@ -63,14 +63,14 @@ type Route struct {
 	Brokers map[statement.BrokerName]policy.Broker `json:"brokers"`
 
 	Address string         `json:"address,omitzero"` // dial only this host:port; the brokers' keys are still checked
-	Skip    int            `json:"skip,omitzero"`    // how many brokers to skip, because the host refused them
+	Skip    int            `json:"skip,omitzero"`    // how many brokers to skip, because the host refused them, e.g. for a wrong clock
 	Blocks  statement.Hash `json:"blocks,omitzero"`  // the digest of the keys that the host refuses
 	Newest  statement.Hash `json:"newest,omitzero"`  // the hash of the host's newest policy revision
 }
 
 // Size limits for message bodies, in bytes. The limit for a frame is watch.MaxFrame.
 const (
-	maxShort    = 16 << 10 // a Failure, a session, an index, a hash
+	maxShort    = 16 << 10 // for small bodies, such as a Failure, a session ID, an audit log index or a hash
 	maxTile     = 64 << 10 // an audit log checkpoint, or a file (tile) of Merkle tree hashes; hosts never fetch the events themselves
 	maxPolicies = 64 << 20 // a chain of policies
 )

@@ -15,8 +15,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Client calls the brokers of one route, one after the other until one answers. It is safe for concurrent use. Nothing
-// that it returns is verified. The error of a call that failed is a *broker.Error.
+// Client calls the brokers through pim-uplink. Each call tries the brokers in the Route one after another, until one
+// answers. A failed call returns a *broker.Error. The results are not verified, so the caller must check their
+// signatures. A Client is safe for concurrent use.
 type Client struct {
 	uplink  Uplink
 	session string
@@ -25,8 +26,11 @@ type Client struct {
 	signed  chan struct{} // closed when signHandshakes has returned
 }
 
-// Open starts a session, in which the uplink reuses its connections to the brokers. It lasts until Close or the end of
-// ctx. The uplink authenticates with identity, which may be nil, but receives only the public key.
+// Open returns a Client whose calls share the uplink's connections to the brokers. This session lasts until Close is
+// called or ctx ends.
+//
+// If identity is not nil, it is the TLS client key. The uplink receives only the public key, and asks the agent to sign
+// each handshake.
 func (u Uplink) Open(ctx context.Context, route Route, identity crypto.Signer) (*Client, error) {
 	call := Call{Op: OpOpen, Route: route}
 	if identity != nil {
@@ -78,7 +82,9 @@ func (c *Client) PutPiece(ctx context.Context, piece []byte) error {
 // could exhaust the agent's memory with millions of empty elements.
 type revisions []statement.Proof
 
-// maxRevisions guards against a huge list of tiny proofs. A signed policy is over 1 KiB, so no real list reaches it.
+// maxRevisions limits the number of policy revisions in one answer, so that a hostile uplink cannot send a huge list of
+// tiny elements. A real signed revision is larger than 1 KiB, so an honest answer would hit the size limit,
+// maxPolicies, first.
 const maxRevisions = maxPolicies >> 10
 
 // UnmarshalJSONFrom decodes the list, and fails at the first element that is not a valid proof.
@@ -129,7 +135,8 @@ func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func
 	}
 }
 
-// ClaimIdentity asks all brokers whether a stream of this host is open, and has them end it. It fails if none answers.
+// ClaimIdentity asks all brokers whether a machine is already connected with this host's identity, and makes them close
+// that machine's stream. It returns an error if no broker answers.
 func (c *Client) ClaimIdentity(ctx context.Context) (inUse bool, err error) {
 	return callFor[bool](ctx, c, Call{Op: OpClaimIdentity}, maxShort)
 }
@@ -137,7 +144,7 @@ func (c *Client) ClaimIdentity(ctx context.Context) (inUse bool, err error) {
 // AuditLog reads checkpoints and hashes of a broker's audit log.
 func (c *Client) AuditLog(ctx context.Context) audit.Source { return c.auditLog(ctx, OpAuditLog) }
 
-// AuditLogOnce is AuditLog, but asks no broker twice.
+// AuditLogOnce is like AuditLog, but does not retry. It asks each broker at most once for a file.
 func (c *Client) AuditLogOnce(ctx context.Context) audit.Source {
 	return c.auditLog(ctx, OpAuditLogOnce)
 }
@@ -186,8 +193,9 @@ func decodeDone[Result any](c *conn, limit int, timeout time.Duration, into *Res
 	return nil
 }
 
-// KeyPipe returns a connection that the uplink and a broker tunnel to an identity provider. Either of them could
-// redirect it, so the agent reads nothing from it. The caller passes it to KeyFetcher.Fetch, and closes it.
+// KeyPipe opens a tunnel to an identity provider, through the uplink and a broker. Either of those could redirect the
+// tunnel, so the agent itself never reads from it. Pass the connection to KeyFetcher.Fetch, which authenticates the
+// provider with TLS, and then close it.
 func (c *Client) KeyPipe(ctx context.Context, issuer statement.IssuerName) (*net.UnixConn, error) {
 	conn, err := c.dial(ctx, Call{Op: OpKeyPipe, Issuer: issuer})
 	if err != nil {

@@ -13,11 +13,12 @@ import (
 
 // How long the agent waits for the uplink.
 const (
-	localTimeout = 5 * time.Second  // for steps without a broker; systemd may have to start the uplink first
+	localTimeout = 5 * time.Second  // for steps that involve only the uplink, allowing time for systemd to start it
 	callTimeout  = 20 * time.Second // for a call to brokers; the uplink gives up after 15 s
 )
 
-// Uplink is where pim-uplink listens, and how it reaches the brokers.
+// Uplink holds the settings for calling pim-uplink: the path of its Unix socket, and the proxy through which it should
+// reach the brokers.
 type Uplink struct {
 	Socket string
 	Proxy  string // the URL of an HTTP proxy, or ""; it may contain a password
@@ -27,7 +28,7 @@ type Uplink struct {
 type conn struct {
 	socket net.Conn
 	close  func()
-	detach func() bool       // keeps the connection open after the call's context ends
+	detach func() bool       // call this to stop the socket from being closed when the call's context ends
 	failed func(error) error // converts a read or write error for the caller
 }
 
@@ -69,7 +70,8 @@ func (c *conn) write(kind Kind, body []byte) error {
 	return nil
 }
 
-// read returns the next message, or the error in it. The whole message must arrive within timeout; 0 is no limit.
+// read returns the next message from the uplink. A KindFailed message is converted to an error. The whole message must
+// arrive within timeout, unless that is 0.
 func (c *conn) read(limit int, timeout time.Duration) (Kind, []byte, error) {
 	var deadline time.Time
 	if timeout != 0 {

@@ -17,7 +17,7 @@ import (
 // ErrDown is wrapped by each error whose cause is the uplink itself: it is not there, hangs, or breaks the protocol.
 var ErrDown = errors.New("pim-uplink is not working")
 
-// DownHint is the next step after ErrDown.
+// DownHint tells the user what to try after an ErrDown error.
 const DownHint = "systemctl restart pim-uplink.socket pim-hostd; for the cause: journalctl -u pim-uplink"
 
 // Failure is the uplink's description of a failed call to the brokers.
@@ -27,7 +27,7 @@ type Failure struct {
 	Hint    string      `json:"hint,omitzero"`
 	Cause   string      `json:"cause,omitzero"`
 
-	WrongBroker bool `json:"wrong_broker,omitzero"` // a broker showed a key that the route does not list
+	WrongBroker bool `json:"wrong_broker,omitzero"` // the server's TLS key is not that of a broker in Route.Brokers
 	UnknownHost bool `json:"unknown_host,omitzero"` // a broker refused a stream because no host has this identity
 	OnRoute     bool `json:"balancer,omitzero"`     // a proxy or a load balancer may be the cause
 }
@@ -44,7 +44,8 @@ func (c cause) Error() string { return c.Cause }
 // Is makes a missing audit log file match fs.ErrNotExist, as audit.Source requires.
 func (c cause) Is(target error) bool { return target == fs.ErrNotExist && c.Kind == broker.Missing }
 
-// IsWrongBroker reports whether a broker showed a key that the route does not list.
+// IsWrongBroker reports whether a call failed because the server's TLS key does not belong to any broker that this host
+// knows (Route.Brokers).
 func IsWrongBroker(err error) bool {
 	c, _ := errors.AsType[cause](err)
 	return c.WrongBroker

@@ -11,8 +11,9 @@ import (
 // invitation and the reply.
 const maxMail = 3 * invite.MaxSealed
 
-// PoliciesAt returns the policy revisions after the given one, from the unverified server at an address. It is for a
-// machine that has no policy yet, and so needs no session.
+// PoliciesAt fetches the policy revisions that follow revision number "after" from the server at address, without
+// verifying that server's key. It is for a machine that has no policy yet, and so knows no broker's key. It works
+// without a Client from Open.
 func (u Uplink) PoliciesAt(ctx context.Context, address string, after uint64) ([]statement.Proof, error) {
 	return callFor[revisions](ctx, &Client{uplink: u}, Call{Op: OpPoliciesAt, Route: Route{Address: address}, After: &after},
 		maxPolicies)

@@ -27,9 +27,10 @@ var ErrKeyFetcherDown = errors.New("pim-keyfetch is not working")
 // maxKeys is the largest answer of pim-keyfetch in bytes.
 const maxKeys = 256 << 10
 
-// Fetch makes pim-keyfetch fetch an identity provider's keys through a pipe. The agent sends one byte that carries the
-// pipe's descriptor, then a KindCall with the keys' source. The answer is KindDone with the keys, or KindFailed with an
-// error message.
+// Fetch asks pim-keyfetch to download an identity provider's keys over pipe, the tunnel from Client.KeyPipe.
+//
+// It first passes the tunnel's file descriptor, attached to a single byte. It then sends a KindCall message that says
+// where to get the keys. pim-keyfetch answers KindDone with the keys, or KindFailed with an error message.
 func (f KeyFetcher) Fetch(ctx context.Context, from policy.KeySource, pipe *net.UnixConn) ([]idtoken.Key, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

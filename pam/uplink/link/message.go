@@ -20,7 +20,7 @@ const (
 	KindDone   Kind = 'D' // the call succeeded; the Op says what the body is
 	KindFailed Kind = 'F' // a Failure; it ends the connection
 	KindItem   Kind = 'I' // one of several results
-	KindAsk    Kind = 'A' // a question to the agent: for a signature after OpOpen, for metrics after OpMetrics
+	KindAsk    Kind = 'A' // asks the agent to sign a TLS handshake (during OpOpen), or for its metrics (during OpMetrics)
 )
 
 // Write sends one message.

@@ -25,7 +25,7 @@ type Sample struct {
 	Name  string   `json:"name"`
 	Help  string   `json:"help"`
 	Value float64  `json:"value"`
-	Label []string `json:"label,omitzero"` // nothing, or a name and its value
+	Label []string `json:"label,omitzero"` // an optional Prometheus label, as {name, value}
 }
 
 // scrapePause is like askPause, but longer, because collecting metrics costs more than a signature.

@@ -8,7 +8,8 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// frameTimeout is how long the agent waits for a frame. The uplink reports a silent broker before that.
+// frameTimeout is how long the agent waits for the next message of a stream. It is a little longer than the uplink's
+// own timeout, so that if the broker goes silent, the uplink reports that first.
 const frameTimeout = watch.DeadAfter + 2*time.Second
 
 // States supplies the state updates that a host sends to its broker while a stream is open.
@@ -26,7 +27,8 @@ type Stream struct {
 	after  *uint64
 }
 
-// Watch opens the stream of frames after the index *after, or from the beginning when after is nil.
+// Watch opens a stream of updates (frames) from a broker. The stream resumes after the audit log index *after, or
+// starts from scratch if after is nil.
 func (c *Client) Watch(ctx context.Context, after *uint64, states States) (*Stream, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	conn, err := c.dial(ctx, Call{Op: OpWatch, After: after})

@@ -27,7 +27,7 @@ import (
 // Reader reads the host keys that an sshd says it uses. It runs sshd again only if a file has changed.
 type Reader struct {
 	Server sshd.Server
-	Watch  *filewatch.Watch // for a caller that polls; may be nil
+	Watch  *filewatch.Watch // optional; makes frequent calls of Read cheaper while no file changes
 
 	mu    sync.Mutex                  // guards the rest, for the whole of Read
 	files []string                    // the key files at the last call
@@ -56,7 +56,7 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 		return h.keys, nil
 	}
 
-	now := h.fileStates() // before sshd runs, so that a change meanwhile is noticed next time
+	now := h.fileStates() // stat the files before running sshd, so that the next call notices any change made in between
 	if maps.Equal(now, h.seen) {
 		return h.keys, nil
 	}
@@ -87,7 +87,8 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 		return nil, fmt.Errorf("sshd has %d host keys of supported types, but pim-ssh requires 1 to %d", len(keys), statement.MaxKeys)
 	}
 
-	// Cache the result only if every key file was already being watched.
+	// If sshd named a key file that is new to us, its state may be missing from "now", and we would miss changes to it.
+	// So cache the result only if we already knew all the files.
 	if !slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(h.files, file) }) {
 		h.seen = now
 	}
@@ -118,8 +119,9 @@ func (h *Reader) keyFiles(ctx context.Context) ([]string, error) {
 	return files, err
 }
 
-// publicHalf derives the public key with ssh-keygen, because the .pub file beside a private key may belong to another
-// key. With a HostKeyAgent there is only that file. A key of an unknown type gives nil.
+// publicHalf returns the public key for a host key file, or nil if the key's type is unknown. It derives the key from
+// the private key with ssh-keygen, because the .pub file next to it may belong to a different key. If that fails, it
+// reads the .pub file after all, which is the only file if sshd uses a HostKeyAgent.
 func publicHalf(ctx context.Context, file string) (ssh.PublicKey, error) {
 	var out []byte
 	err := fmt.Errorf("%s: %w", file, system.ErrNotRegular)
