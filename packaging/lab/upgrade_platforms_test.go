@@ -18,17 +18,15 @@ import (
 )
 
 const (
-	release040 = "3b8fb2f8a6eb48abfd3b57e16787ad1001878815"
-
-	// client040 is a copy of pim-ssh on desk that the upgrade does not replace.
-	client040 = "/opt/0.4.0/pim-ssh"
+	// client050 is a copy of pim-ssh on desk that the upgrade does not replace.
+	client050 = "/opt/0.5.0/pim-ssh"
 
 	// upgradeDelay is stewards.delay. The upgrade must fit into it, even on a busy machine.
 	upgradeDelay = 3 * time.Minute
 )
 
-// productionUpgrade is a lab that 0.4.0 set up, with three brokers and an identity provider. The stewards are carol, dave
-// and gwen. The host web1 and the user alice keep 0.4.0 for as long as they can.
+// productionUpgrade is a lab that 0.5.0 set up, with three brokers and an identity provider. The stewards are carol, dave
+// and gwen. The host web1 and the user alice keep 0.5.0 for as long as they can.
 type productionUpgrade struct {
 	newDeployment
 	debs      map[string]string // of this release
@@ -38,33 +36,32 @@ type productionUpgrade struct {
 	sessionGrant    string
 	pendingRequest  string // of erin
 	waitingRevision int    // it makes mallory eligible for db-admin and web-deploy
-	announcedEffect string // the time that 0.4.0 showed to stewards
+	announcedEffect string // the time that 0.5.0 showed to stewards
 	earliestEffect  time.Time
 }
 
-// A deployment with everything that the doctor of 0.4.0 recommends is upgraded as operate/upgrading.md says, with an open
+// A deployment with everything that the doctor of 0.5.0 recommends is upgraded as operate/upgrading.md says, with an open
 // session, a pending request and a waiting revision.
 func TestAProductionDeploymentUpgradesInPlace(t *testing.T) {
 	labtest.InstallTrees(t, "directory")
 	parallel(t)
 	u := &productionUpgrade{debs: packages(t)}
-	source := packageRelease(t, release040)
+	source := packageRelease(t, release050)
 	copySystems(t, source, "bookworm", "directory")
 	u.Lab = labtest.UpFrom(t, source, "--brokers", "3", "--directory")
 
-	runStep(t, "follow the advice of 0.4.0", u.followAdvice)
-	runStep(t, "its doctor finds nothing missing", func(t *testing.T) { u.wantMissing(t, client040) })
+	runStep(t, "follow the advice of 0.5.0", u.followAdvice)
+	runStep(t, "its doctor finds nothing missing", func(t *testing.T) { u.wantNothingMissing(t, client050) })
 	u.openSession(t) // in a subtest, it would end with that subtest
 	runStep(t, "leave a request and a revision waiting", u.leaveWaiting)
 	runStep(t, "upgrade the brokers", u.upgradeBrokers)
-	runStep(t, "0.4.0 works with the new brokers", u.wantOldReleaseWorks)
+	runStep(t, "0.5.0 works with the new brokers", u.wantOldReleaseWorks)
 	runStep(t, "upgrade db1 and the clients", u.upgradeHostAndClients)
 	runStep(t, "switch to the newest rules", u.switchRules)
-	runStep(t, "0.4.0 works under the newest rules", u.wantOldReleaseWorks)
+	runStep(t, "0.5.0 works under the newest rules", u.wantOldReleaseWorks)
 	runStep(t, "the revision takes effect after its delay", u.awaitRevision)
 	runStep(t, "the request is granted", u.grantPendingRequest)
-	runStep(t, "a new feature is refused until web1 is upgraded", u.upgradeLastHost)
-	runStep(t, "the backup job needs new clients", u.addBackupJob)
+	runStep(t, "upgrade web1 and alice", u.upgradeTheRest)
 	runStep(t, "the session ends when it is revoked", u.revokeSession)
 	runStep(t, "the upgrade raised no false alert", u.checkAlerts)
 }
@@ -84,9 +81,9 @@ func (u *productionUpgrade) setPolicy(t *testing.T, settings string) string {
 
 // followAdvice adds what the lab lacks. It already has three brokers, three custodians and SSO.
 func (u *productionUpgrade) followAdvice(t *testing.T) {
-	u.Exec(t, "desk", "install", "-D", "/usr/bin/pim-ssh", client040).Want(t, 0)
-	wantSaid(t, u.As(t, "alice", client040, "version").Want(t, 0), "0.4.0")
-	u.As(t, "alice", client040, "account", "setup").Want(t, 0)
+	u.Exec(t, "desk", "install", "-D", "/usr/bin/pim-ssh", client050).Want(t, 0)
+	wantSaid(t, u.As(t, "alice", client050, "version").Want(t, 0), "0.5.0")
+	u.As(t, "alice", client050, "account", "setup").Want(t, 0)
 	u.plugInSecurityKeys(t)
 	u.revise(t, "dave: {", "dave: {subjects: {corp: none}, ", "alice: {", "alice: {subjects: {corp: none}, ",
 		"mallory: {", "mallory: {subjects: {corp: none}, ",
@@ -103,6 +100,7 @@ func (u *productionUpgrade) followAdvice(t *testing.T) {
 	u.typeAs(t, "dave", "pim-ssh breakglass kit")
 	said := u.typeAs(t, "dave", "mkdir backups && pim-ssh cluster backup backups --new-key backup.key")
 	u.backupKey = regexp.MustCompile(examples["age1…"]).FindString(said)
+	u.addBackupJob(t)
 	u.addNotifications(t)
 	u.typeAs(t, "dave", "pim-ssh policy add-admin-roles")
 	u.typeAs(t, "dave", "pim-ssh policy set stewards.threshold=2")
@@ -116,13 +114,22 @@ func (u *productionUpgrade) followAdvice(t *testing.T) {
 	}
 }
 
+func (u *productionUpgrade) addBackupJob(t *testing.T) {
+	adding := u.start(t, "dave$", "pim-ssh user add pim-ssh-backup")
+	command := strings.TrimSuffix(adding.await(t, `/usr/share/pim-ssh/setup-backup \S+ KEY`), "KEY")
+	u.Put(t, "desk", "/root/backup.pub", 0o644, []byte(u.backupKey))
+	setup := u.start(t, "desk#", command+"$(</root/backup.pub)")
+	adding.finish(t)
+	setup.finish(t)
+}
+
 // addNotifications gives each broker a destination on its own loopback.
 func (u *productionUpgrade) addNotifications(t *testing.T) {
 	for _, broker := range []string{"b1", "b2", "b3"} {
 		u.Put(t, broker, "/usr/local/bin/chat", 0o755, []byte(chatServer))
 		u.Exec(t, broker, "sh", "-ec", `systemd-run systemd-socket-activate --accept --inetd -l 127.0.0.1:8080 /usr/local/bin/chat
 			pim-brokerd add-notify chat generic+http://127.0.0.1:8080/`).Want(t, 0)
-		u.awaitBroker(t, broker, "0.4.0")
+		u.awaitBroker(t, broker, "0.5.0")
 	}
 	u.typeAs(t, "dave", "pim-ssh alerts notify test")
 }
@@ -157,8 +164,8 @@ func (u *productionUpgrade) awaitLogin(t *testing.T, user, destination string) {
 	got.Want(t, 0)
 }
 
-// wantMissing waits until a client's doctor says that everything is in place, except for the named checks.
-func (u *productionUpgrade) wantMissing(t *testing.T, client string, want ...string) {
+// wantNothingMissing waits until a client's doctor says that everything is in place.
+func (u *productionUpgrade) wantNothingMissing(t *testing.T, client string) {
 	t.Helper()
 	const checks = 12
 	var said string
@@ -174,9 +181,9 @@ func (u *productionUpgrade) wantMissing(t *testing.T, client string, want ...str
 				missing = append(missing, result.Check)
 			}
 		}
-		return strings.Count(said, "\n") >= checks && slices.Equal(missing, want)
+		return strings.Count(said, "\n") >= checks && len(missing) == 0
 	}) {
-		t.Errorf("%s doctor: want only %q missing, got:\n%s", client, want, said)
+		t.Errorf("%s doctor: want nothing missing, got:\n%s", client, said)
 	}
 }
 
@@ -229,11 +236,11 @@ func (u *productionUpgrade) wantAllThreeUnchanged(t *testing.T) {
 	request.Want(t, 4)
 }
 
-// install upgrades packages of 0.4.0 on a machine.
+// install upgrades packages of 0.5.0 on a machine.
 func (u *productionUpgrade) install(t *testing.T, machine string, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		wantSaid(t, u.Exec(t, machine, "dpkg-query", "--show", name).Want(t, 0), "0.4.0")
+		wantSaid(t, u.Exec(t, machine, "dpkg-query", "--show", name).Want(t, 0), "0.5.0")
 		u.Put(t, machine, "/root/"+name+".deb", 0o644, read(t, u.debs[name]))
 	}
 	u.Exec(t, machine, "sh", "-c", "apt install --yes /root/*.deb").Want(t, 0)
@@ -247,6 +254,7 @@ func (u *productionUpgrade) newVersion() string {
 func (u *productionUpgrade) backUp(t *testing.T) {
 	t.Helper()
 	u.typeAs(t, "dave", "pim-ssh cluster backup backups --to "+u.backupKey)
+	u.Exec(t, "desk", "systemctl", "start", "pim-ssh-backup.service").Want(t, 0)
 }
 
 func (u *productionUpgrade) upgradeBrokers(t *testing.T) {
@@ -258,20 +266,20 @@ func (u *productionUpgrade) upgradeBrokers(t *testing.T) {
 	}
 }
 
-// wantOldReleaseWorks takes a grant on web1 from its request to its revocation, with only the client of 0.4.0.
+// wantOldReleaseWorks takes a grant on web1 from its request to its revocation, with only the client of 0.5.0.
 func (u *productionUpgrade) wantOldReleaseWorks(t *testing.T) {
-	u.awaitOutput(t, client040+" host list", "web1", "0.4.0", "ready")
-	got := u.As(t, "alice", client040, "request", "web-deploy@web1", "--why", t.Name(), "--no-wait", "--quiet").Want(t, 0)
+	u.awaitOutput(t, client050+" host list", "web1", "0.5.0", "ready")
+	got := u.As(t, "alice", client050, "request", "web-deploy@web1", "--why", t.Name(), "--no-wait", "--quiet").Want(t, 0)
 	request := strings.TrimSpace(got.Out)
-	u.As(t, "xavier", client040, "approve", "--yes", request).Want(t, 0)
+	u.As(t, "xavier", client050, "approve", "--yes", request).Want(t, 0)
 	u.awaitLogin(t, "alice", "deploy@web1")
-	u.typeAs(t, "dave", client040+" revoke --why enough "+grantOf(request))
+	u.typeAs(t, "dave", client050+" revoke --why enough "+grantOf(request))
 	u.ssh(t, "alice", "deploy@web1", "true").Want(t, 255)
 
 	for _, command := range []string{"status", "inbox", "alerts", "cluster status", "policy log", "show " + request} {
-		u.As(t, "dave", "sh", "-c", client040+" "+command).Want(t, 0)
+		u.As(t, "dave", "sh", "-c", client050+" "+command).Want(t, 0)
 	}
-	u.wantMissing(t, client040)
+	u.wantNothingMissing(t, client050)
 }
 
 func (u *productionUpgrade) upgradeHost(t *testing.T, host string) {
@@ -285,25 +293,25 @@ func (u *productionUpgrade) upgradeHostAndClients(t *testing.T) {
 	u.upgradeHost(t, "db1")
 	u.awaitLogin(t, "zoe", "postgres@db1")
 	u.install(t, "desk", "pim-ssh")
-	u.awaitLogin(t, "zoe", "postgres@db1") // with the certificate and the ssh_config that 0.4.0 saved
+	u.awaitLogin(t, "zoe", "postgres@db1") // with the certificate and the ssh_config that 0.5.0 saved
 	for _, user := range []string{"zoe", "erin", "mallory"} {
 		u.pim(t, user, "account", "setup").Want(t, 0)
 	}
 	u.wantAllThreeUnchanged(t)
 }
 
-// switchRules also checks that 0.4.0 verifies and backs up the audit log until the switch, and refuses to afterwards.
+// switchRules also checks that 0.5.0 verifies and backs up the audit log until the switch, and refuses to afterwards.
 func (u *productionUpgrade) switchRules(t *testing.T) {
 	readers := map[string]string{
-		"frank": client040 + " audit verify",
-		"dave":  client040 + " cluster backup backups --to " + u.backupKey,
+		"frank": client050 + " audit verify",
+		"dave":  client050 + " cluster backup backups --to " + u.backupKey,
 	}
 	for user, command := range readers {
 		u.typeAs(t, user, command)
 	}
-	wantSaid(t, u.pim(t, "dave", "cluster", "rules").Want(t, 0), "pim-ssh cluster rules 8")
-	u.start(t, "dave$", "pim-ssh cluster rules 8").finish(t).await(t, "an older pim-ssh can no longer verify or back up")
-	for rules := 9; rules <= brokerevent.Rules; rules++ {
+	wantSaid(t, u.pim(t, "dave", "cluster", "rules").Want(t, 0), "pim-ssh cluster rules 9")
+	u.start(t, "dave$", "pim-ssh cluster rules 9").finish(t).await(t, "an older pim-ssh can no longer verify or back up")
+	for rules := 10; rules <= brokerevent.Rules; rules++ {
 		u.typeAs(t, "dave", fmt.Sprintf("pim-ssh cluster rules %d", rules))
 	}
 	u.wantAllThreeUnchanged(t)
@@ -341,37 +349,14 @@ func (u *productionUpgrade) grantPendingRequest(t *testing.T) {
 	u.awaitSuccess(t, "db1", "erin", "sudo -n -u postgres true")
 }
 
-func (u *productionUpgrade) upgradeLastHost(t *testing.T) {
-	refusal := u.pim(t, "dave", "policy", "set", "roles.db-admin.expect_changes=true", "--yes").Refused(t)
-	wantSaid(t, refusal, "1 host cannot read it: web1 (0.4.0")
+func (u *productionUpgrade) upgradeTheRest(t *testing.T) {
 	u.upgradeHost(t, "web1")
 	u.awaitLogin(t, "mallory", "deploy@web1")
-}
 
-// addBackupJob raises the policy version. Custodians sign too, so that the test does not wait for a second delay.
-func (u *productionUpgrade) addBackupJob(t *testing.T) {
-	u.wantMissing(t, "pim-ssh", "backups")
-	u.As(t, "alice", client040, "status").Want(t, 0)
-
-	adding := u.start(t, "dave$", "pim-ssh user add pim-ssh-backup")
-	command := strings.TrimSuffix(adding.await(t, `/usr/share/pim-ssh/setup-backup \S+ KEY`), "KEY")
-	u.Put(t, "desk", "/root/backup.pub", 0o644, []byte(u.backupKey))
-	setup := u.start(t, "desk#", command+"$(</root/backup.pub)")
-	adding.finish(t)
-	u.typeAs(t, "carol", "pim-ssh policy approve")
-	u.typeAs(t, "dave", "pim-ssh policy chain --proposed --out urgent.chain")
-	for _, custodian := range []string{"c1", "c2"} {
-		u.Exec(t, "desk", "install", "-o", "dave", "-m", "600", "/root/custodians/"+custodian, "/home/dave").Want(t, 0)
-		u.typeAs(t, "dave", "pim-ssh policy sign urgent.chain --custodian "+custodian+" --key "+custodian)
-	}
-	u.typeAs(t, "dave", "pim-ssh policy apply urgent.chain")
-	setup.finish(t)
-	u.wantMissing(t, "pim-ssh")
-
-	wantSaid(t, u.As(t, "alice", client040, "request", "web-deploy@web1", "--why", t.Name(), "--no-wait").Refused(t), "upgrade")
 	u.pim(t, "alice", "account", "setup").Want(t, 0)
 	u.grant(t, "alice", "web-deploy@web1", "10m", "xavier")
 	u.awaitLogin(t, "alice", "deploy@web1")
+	u.wantNothingMissing(t, "pim-ssh")
 }
 
 func (u *productionUpgrade) revokeSession(t *testing.T) {
@@ -389,9 +374,9 @@ func (u *productionUpgrade) checkAlerts(t *testing.T) {
 		}
 	}
 	hasNotified := func(broker string) bool {
-		return u.Exec(t, broker, "grep", "-q", "rules version to 8", "/run/chat").Code == 0
+		return u.Exec(t, broker, "grep", "-q", "rules version to 9", "/run/chat").Code == 0
 	}
 	if !slices.ContainsFunc([]string{"b1", "b2", "b3"}, hasNotified) {
-		t.Error("no broker sent the alert about rules 8 to the destination that 0.4.0 set up")
+		t.Error("no broker sent the alert about rules 9 to the destination that 0.5.0 set up")
 	}
 }
