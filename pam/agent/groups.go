@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"pim-ssh/broker"
@@ -88,7 +89,7 @@ func (a *Agent) setMembership(ctx context.Context, w *window, g broker.Grant) er
 	if errors.Is(refused, system.ErrNameServiceHangs) {
 		w.nextLookupAt = a.clock.Boot() + longPause
 		refused = fmt.Errorf("%w; the host keeps trying, so log in again later if you lack a group", refused)
-		if w.open != nil && sameRules(w.open.grant, g) {
+		if w.mayKeepGroups(g) {
 			m = w.membership // a slow lookup is no reason to kill the sessions that have these groups
 		}
 	}
@@ -103,6 +104,16 @@ func (a *Agent) setMembership(ctx context.Context, w *window, g broker.Grant) er
 	w.membership = m
 	a.reportRefusedGroups(w, g, refused)
 	return nil
+}
+
+// mayKeepGroups reports whether the account was given groups for this grant, and the grant still allows all of them.
+// After a restart of the agent, w.open is nil, so only the account and the groups' names can be compared.
+func (w *window) mayKeepGroups(g broker.Grant) bool {
+	if w.open != nil && w.open.grant.RootEquivalent != g.RootEquivalent {
+		return false
+	}
+	isWithdrawn := func(held groups.Group) bool { return !slices.Contains(g.Groups, held.Name) }
+	return w.membership.Account == g.Account && !slices.ContainsFunc(w.membership.Groups, isWithdrawn)
 }
 
 // savedMembership reads a grant's account and groups from its window file. If that is damaged, it uses the grant's

@@ -59,3 +59,18 @@ func TestSlowLookupDoesNotHideARootEquivalentGroup(t *testing.T) {
 	m.startAgent().reconcile(t.Context())
 	m.wantMembers("while the lookup of docker hangs")
 }
+
+func TestSlowLookupAfterARestartKeepsTheGroups(t *testing.T) {
+	t.Parallel()
+	d := newDeploymentWithGroups(t, nil, "logs")
+	m := newMachine(t, d)
+	m.Enforce()
+	m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
+	a := m.startAgent()
+	a.reconcile(t.Context())
+	m.wantMembers("before the restart", "alice:logs")
+
+	m.hangOn(m.NameService().Getent, "docker")
+	m.restart(a).reconcile(t.Context())
+	m.wantMembers("after the restart", "alice:logs")
+}
