@@ -22,9 +22,9 @@ type leaver struct {
 
 	// blocked says which of the user's credentials are blocked. Each map key is an SSH key's fingerprint or an identity
 	// provider's name.
-	blocked   map[string]bool
-	subjects  map[statement.IssuerName]string // the SSO identities that the user had when they were removed
-	isRemoved bool
+	blocked  map[string]bool
+	subjects map[statement.IssuerName]string // the SSO identities that the user had when they were removed
+	removed  statement.Time                  // when a revision removed the user; zero if they are still listed, or listed again
 	// isRestored is set if a restore from backup lost the time at which access ended. CutOff then holds the time of the
 	// restore.
 	isRestored bool
@@ -105,8 +105,13 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 	by := fmt.Sprintf(" by revision %d, signed by %s", r.Number, r.SignedBy)
 
 	for name, l := range m.leavers {
-		l.isRemoved = l.isRemoved && !isListed(name)
-		if l.CutOff != 0 && isListed(name) && !l.isCutOff(doc) {
+		if !isListed(name) {
+			continue
+		}
+		hadLeft := l.leftAt() != 0
+		l.removed = 0
+		l.subjects = nil
+		if hadLeft && !l.isCutOff(doc) {
 			l.note(doc, r.At, "given access again"+by)
 		}
 	}
@@ -114,7 +119,7 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(before.People)), maps.Keys(before.Machines)) {
 		if !isListed(name) {
 			l := m.leaver(name)
-			l.isRemoved = true
+			l.removed = r.At
 			l.subjects = before.People[name].Subjects
 			l.note(doc, r.At, "removed from the policy"+by)
 		}
@@ -127,9 +132,12 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 // backup's last event. The user still had access at that time, so the report shows the time of the restore instead.
 func (m *months) noteRestore(gap verdict.Reason) {
 	for _, l := range m.leavers {
-		if l.isRemoved && l.CutOff == gap.From {
+		if l.removed != 0 && l.CutOff == gap.From {
 			l.CutOff = gap.Until
 			l.isRestored = true
+		}
+		if l.removed != 0 && l.removed == gap.From {
+			l.removed = gap.Until
 		}
 	}
 }
@@ -166,7 +174,7 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 			}
 		}
 	}
-	return l.isRemoved || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
+	return l.removed != 0 || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
 }
 
 // When returns the date on which the user lost all access, or "no" if they still have some.
@@ -175,7 +183,7 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 // time. It also happens if a removed user may already have been blocked before the report's period.
 func (l *leaver) When() string {
 	switch {
-	case l.CutOff == 0 && l.isRemoved:
+	case l.CutOff == 0 && l.removed != 0:
 		return "not known: may still qualify through an SSO group, unless blocked earlier"
 	case l.CutOff == 0:
 		return "no"
@@ -185,8 +193,11 @@ func (l *leaver) When() string {
 	return date(l.CutOff)
 }
 
-// IsUsedLate reports whether a host still let the user in after they were cut off, as a disconnected host can.
-func (l *leaver) IsUsedLate() bool { return l.CutOff != 0 && l.LastUsed > l.CutOff }
+// leftAt returns when the user was cut off or, failing that, removed from the policy. It is zero if neither happened.
+func (l *leaver) leftAt() statement.Time { return cmp.Or(l.CutOff, l.removed) }
+
+// IsUsedLate reports whether a host still let the user in after they left, as a disconnected host can.
+func (l *leaver) IsUsedLate() bool { return l.leftAt() != 0 && l.LastUsed > l.leftAt() }
 
 func (p *page) addLeavers() {
 	for _, id := range slices.Sorted(maps.Keys(p.leavers)) {
@@ -195,6 +206,8 @@ func (p *page) addLeavers() {
 		p.Leavers = append(p.Leavers, l)
 		if l.CutOff != 0 {
 			p.CutOff = append(p.CutOff, fmt.Sprintf("%s (%s)", l.Name, l.When()))
+		} else if l.removed != 0 {
+			p.MayQualify = append(p.MayQualify, l.Name)
 		}
 		if l.IsUsedLate() {
 			p.UsedLate = append(p.UsedLate, l.Name)

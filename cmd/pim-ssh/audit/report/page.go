@@ -30,6 +30,7 @@ type page struct {
 	Changes    []*change
 	Leavers    []*leaver
 	CutOff     []string
+	MayQualify []statement.Person // removed users who may still be in an eligible SSO group
 	UsedLate   []statement.Person
 	Fleet      fleet
 

@@ -303,7 +303,7 @@ func TestASessionOfAnotherMonthIsListedButNotCounted(t *testing.T) {
 }
 
 func TestARemovedUserMayStillBeInAnEligibleSSOGroup(t *testing.T) {
-	for eligible, want := range map[policy.Name]string{"corp:dba": "<td>zoe <td>not known", "bob": `id="cut-off">1<`} {
+	for eligible, want := range map[policy.Name]string{"corp:dba": "Removed, but may still qualify through an SSO group: zoe.", "bob": `id="cut-off">1<`} {
 		d := brokertest.New(t, func(doc *policy.Document) {
 			addUsers("zoe")(doc)
 			brokertest.NewProvider(t, "corp").AddTo(doc)
@@ -312,9 +312,13 @@ func TestARemovedUserMayStillBeInAnEligibleSSOGroup(t *testing.T) {
 			doc.Roles["db-admin"] = role
 		})
 		log := d.NewLog(statement.TimeOf(december))
+		g := log.Ask("zoe", "db-admin", "db1", "", "work")
+		log.Open(g, "bob")
 		revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
+		log.Now++
+		log.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
 		_, page := pageOf(t, d, log)
-		wantText(t, page, want)
+		wantText(t, page, want, "Used access afterwards: zoe.")
 
 		block := statement.SubjectBlock{Of: "zoe@corp", Issuer: "corp", Subject: "id-zoe"}
 		log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(block)})
