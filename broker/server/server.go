@@ -156,7 +156,7 @@ type Server struct {
 	// Messages signed by unknown keys have their own limiter, so that made-up keys cannot fill up the tables of the
 	// other limiters.
 	unknownKeys  ratelimit.Limiter
-	signedIn     ratelimit.Limiter // limits each SSO user or workload identity, whichever key it signs with
+	signedIn     ratelimit.Limiter // limits each SSO user or workload identity, but those without rights share a limit
 	signedInEnds ratelimit.Limiter // limits the messages with which SSO users and workload identities end access
 	poolNetworks ratelimit.Limiter // enrolments in pools, by IPv6 /64
 	// This limits how often a refusal is written to the audit log, for SSO users who are blocked or have no rights.

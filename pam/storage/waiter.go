@@ -25,7 +25,8 @@ type Waiter struct {
 }
 
 // Wait runs call in a goroutine and returns its result, or ErrHung after the timeout w.Patience. In that case call
-// keeps running, so it must not write to variables that the caller uses.
+// keeps running, so it must not write to variables that the caller uses. If an earlier call is still hung, Wait returns
+// ErrHung at once, without running call.
 func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 	var none, result T
 	if w.isOverdue() {

@@ -298,7 +298,8 @@ func checkUnused(h History) verdict.Verdict {
 
 // checkRestores handles a request that has no grant in the log. It returns an incomplete verdict if a restore from
 // backup may have lost the grant. That is possible if the request was still pending in the backup, or if the request is
-// known only from host reports after the restore.
+// known only from host reports after the restore. A restore ends all pending requests, so those have events on both
+// sides of it.
 func checkRestores(h History) verdict.Verdict {
 	first := h.Rows[0]
 	last := h.Rows[len(h.Rows)-1]

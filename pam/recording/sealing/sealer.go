@@ -65,7 +65,7 @@ type Sealer struct {
 	reports  Reports // set by Run before it closes the loaded channel
 
 	loaded   chan struct{} // closed once the journal has been read at startup
-	wake     clock.Event   // there is work for a tick
+	wake     clock.Event   // wakes the Sealer's loop when there is new work
 	newLogs  clock.Event   // there is a break-glass log to follow
 	newReady clock.Event   // there is a chunk to send
 	broken   atomic.Pointer[error]
