@@ -54,3 +54,31 @@ func TestAGrantByLabelCoversLaterHosts(t *testing.T) {
 	c.refuses(approved("db-admin", []statement.HostName{"db1"}, []statement.HostName{"db2"}), "approvals-leave-no-host")
 	c.refuses(approved("root", nil, nil), "labels-not-allowed")
 }
+
+func TestWhichGrantsAreMeantForAHost(t *testing.T) {
+	for name, c := range map[string]struct {
+		grant broker.Grant
+		want  bool
+	}{
+		"by its name":                {broker.Grant{Hosts: []statement.HostName{"db1"}}, true},
+		"by another name":            {broker.Grant{Hosts: []statement.HostName{"db2"}}, false},
+		"by label, within the role":  {broker.Grant{Labels: db1.Labels, Reach: policy.Selector{Any: true}}, true},
+		"by label, outside the role": {broker.Grant{Labels: db1.Labels}, false},
+	} {
+		if broker.Selects(c.grant, db1.Name, db1.Labels) != c.want {
+			t.Errorf("%s: want %v", name, c.want)
+		}
+	}
+}
+
+func TestLastSelectingFindsTheRevisionBeforeAHostLeftTheRole(t *testing.T) {
+	dep := newDeployment(t)
+	dep.revise(changeRole("db-admin", func(r *policy.Role) { r.Hosts.Labels = map[string]string{"tier": "web"} }))
+	grant := broker.Grant{Role: "db-admin", Labels: db1.Labels}
+	labels := func(*policy.Document) map[string]string { return db1.Labels }
+	for requested, want := range map[uint64]uint64{1: 1, 2: 0} {
+		if got := broker.LastSelecting(dep.Chain, requested, grant, db1.Name, labels); got != want {
+			t.Errorf("requested under revision %d: got %d, want %d", requested, got, want)
+		}
+	}
+}

@@ -61,6 +61,7 @@ func TestAWindowEndsWithEligibility(t *testing.T) {
 		"prolonged later on this host":  {[]limited{onDB1, always}, "", 600, 300, 1},
 		"the same limit twice":          {[]limited{short, short, always}, "", 300, 300, 1},
 		"two limits":                    {[]limited{short, dated(span(0, 600)), always}, "", 300, 300, 2},
+		"a limit that returns":          {[]limited{short, onDB1, short, always}, "", 300, 300, 2},
 		"unlimited before":              {[]limited{always, short}, "", 300, 300, 0},
 		"not yet eligible before":       {[]limited{dated(span(60, 90)), always}, "", 1800, 1800, 0},
 		"limited only in the last one":  {[]limited{short}, "", 300, 300, 0},

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -176,5 +177,22 @@ func TestNeedsNamesWhoMayFillTheQuorum(t *testing.T) {
 	}
 	if words := (broker.Need{Count: 1}).String(); !strings.Contains(words, "nobody is left") {
 		t.Error(words)
+	}
+}
+
+func TestWhoMayRevoke(t *testing.T) {
+	doc := brokertest.Policy(brokertest.Now(), publicKeyOf)
+	doc.Stewards.People = []statement.Person{"dave"}
+	doc.Operators = []statement.Person{"erin"}
+	for user, want := range map[statement.Person]bool{
+		"dave":  true,
+		"erin":  true,
+		"bob":   true,  // an approver
+		"alice": false, // a requester
+		"frank": false, // an auditor
+	} {
+		if broker.MayRevoke(&doc, user, "db-admin") != want {
+			t.Errorf("%s: want %v", user, want)
+		}
 	}
 }

@@ -31,13 +31,14 @@ func TestFailedChangeReturnsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, err := range map[string]error{
-		"Write":          Write(occupied, data, 0o600),
-		"WriteOwned":     WriteOwned(occupied, data, 0o600, os.Getuid(), os.Getgid()),
-		"WriteNoDirSync": WriteNoDirSync(occupied, data, 0o600),
-		"WriteNoSync":    WriteNoSync(filepath.Join(dir, "missing", "file"), data),
-		"Remove":         Remove(occupied),
-		"RemoveNoSync":   RemoveNoSync(occupied),
-		"SyncDir":        SyncDir("/proc"), // which cannot be synced
+		"Write":                        Write(occupied, data, 0o600),
+		"WriteOwned":                   WriteOwned(occupied, data, 0o600, os.Getuid(), os.Getgid()),
+		"WriteNoDirSync":               WriteNoDirSync(occupied, data, 0o600),
+		"WriteNoSync":                  WriteNoSync(filepath.Join(dir, "missing", "file"), data),
+		"WriteNoSync over a directory": WriteNoSync(occupied, data),
+		"Remove":                       Remove(occupied),
+		"RemoveNoSync":                 RemoveNoSync(occupied),
+		"SyncDir":                      SyncDir("/proc"), // which cannot be synced
 	} {
 		if err == nil {
 			t.Errorf("%s returned no error", name)

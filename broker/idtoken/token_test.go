@@ -105,3 +105,11 @@ func TestKeysOfAnObjectAndInvalidText(t *testing.T) {
 		}
 	}
 }
+
+func TestTheZeroTokenDoesNotVerify(t *testing.T) {
+	var token idtoken.Token
+	keys := []idtoken.Key{brokertest.NewProvider(t, "corp").Key}
+	if _, err := token.Verify(keys); err != idtoken.ErrNoKey {
+		t.Errorf("got %v", err)
+	}
+}

@@ -108,3 +108,9 @@ func TestAPolicyWhoseAdminsCannotMeetItsMFAIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAnMFAMethodIsNotStrongerThanItself(t *testing.T) {
+	if SecurityKey.StrongerThan(SecurityKey) {
+		t.Error("a security key is stronger than a security key")
+	}
+}

@@ -151,3 +151,9 @@ func TestOneRecoveryKeyRequiresVersion6AndNoOtherCustodian(t *testing.T) {
 		t.Error("version 5 accepts what release 0.3.0 refuses")
 	}
 }
+
+func TestAPolicyWithoutBreakglassHasNoRecoveryKey(t *testing.T) {
+	if example().Breakglass.IsOneKey() {
+		t.Error("IsOneKey is true")
+	}
+}

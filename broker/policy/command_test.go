@@ -77,3 +77,19 @@ func TestSudoersEscapes(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAllCommandsAsRootRunAsAnyAccount(t *testing.T) {
+	for _, c := range []struct {
+		rule SudoRule
+		want bool
+	}{
+		{SudoRule{As: "postgres", Commands: []Command{"/usr/bin/id"}}, true},
+		{SudoRule{As: "root", Commands: []Command{All}}, true},
+		{SudoRule{As: "root", Commands: []Command{"/usr/bin/id"}}, false},
+		{SudoRule{As: "deploy", Commands: []Command{All}}, false},
+	} {
+		if RunsAs(c.rule, "postgres") != c.want {
+			t.Errorf("%v as postgres: want %v", c.rule, c.want)
+		}
+	}
+}

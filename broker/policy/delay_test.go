@@ -250,3 +250,41 @@ func TestPinningAKeyThatMFAHasRuledOutWaits(t *testing.T) {
 		t.Error("hosts that a plain key has enrolled become valid at once")
 	}
 }
+
+func TestAHostSeesAForkIfItAdoptedARevisionThatStewardsWithdrew(t *testing.T) {
+	first := genesis(t, withDelay(), "carol", "dave")
+	adopt := func(c Chain, p statement.Proof) Chain {
+		t.Helper()
+		next, err := c.Adopt(p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return next
+	}
+	delayed := delayedAfter(t, first, addMallory, "carol dave")
+	otherDelayed := delayedAfter(t, first, func(d *Document) { d.Stewards.Delay++ }, "carol dave")
+	renewal := delayedAfter(t, first, func(*Document) {}, "carol dave")
+	stop := signed(t, first.Stop(delayed.Hash()), "frank")
+	adopted := adopt(first, delayed)
+	continued := adopt(adopted, delayedAfter(t, adopted, addMallory, "carol dave"))
+
+	for name, c := range map[string]struct {
+		chain            Chain
+		arrives          statement.Proof
+		onHost, onBroker error
+	}{
+		"a stop in time":                     {first, stop, nil, nil},
+		"a late stop":                        {adopted, stop, ErrFork, ErrForeign},
+		"a late replacement":                 {adopted, renewal, ErrFork, ErrForeign},
+		"another delayed revision":           {adopted, otherDelayed, ErrForeign, ErrForeign},
+		"a stop after a further revision":    {continued, stop, ErrForeign, ErrForeign},
+		"a stop after an immediate revision": {adopt(first, renewal), stop, ErrForeign, ErrForeign},
+	} {
+		if _, err := c.chain.AdvanceOnHost(c.arrives); !errors.Is(err, c.onHost) {
+			t.Errorf("%s, on a host: got %v, want %v", name, err, c.onHost)
+		}
+		if _, err := c.chain.Advance(c.arrives); !errors.Is(err, c.onBroker) {
+			t.Errorf("%s, on a broker: got %v, want %v", name, err, c.onBroker)
+		}
+	}
+}

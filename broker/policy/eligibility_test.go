@@ -65,6 +65,7 @@ func TestOnlyKnownUsersApprove(t *testing.T) {
 func TestATicketMustMatchWhole(t *testing.T) {
 	for pair, want := range map[[2]string]bool{
 		{"INC-[0-9]+", "INC-42"}: true, {"INC-[0-9]+", "INC-42x"}: false, {".*", ""}: false, {"(", "("}: false,
+		{"", ""}: true,
 	} {
 		if (Role{Ticket: pair[0]}).TicketFits(pair[1]) != want {
 			t.Errorf("%q: want %v", pair, want)
@@ -79,6 +80,9 @@ func TestASignatureShowsOnlyASecurityKey(t *testing.T) {
 	}
 	if SecurityKeyTouch.ShownBy(statement.Signer{Key: key}) {
 		t.Error("an untouched key shows a touch")
+	}
+	if SecurityKey.ShownBy(statement.Signer{Key: key, Presence: true, Verified: true, Synced: true}) {
+		t.Error("a synced passkey counts as a security key")
 	}
 	if (Role{Emergency: true, Factors: Factors{Ask: SignInFactor}}).NeedsTouch() {
 		t.Error("MFA at the identity provider does not replace the touch")

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/statement/signtest"
+
 	"golang.org/x/crypto/ssh"
 )
 
@@ -104,6 +106,35 @@ func TestLimitsOfExemptionsAndCommands(t *testing.T) {
 		_, errPattern := ParsePattern("/bin/ls [a-z]" + longest[:size-13])
 		if want := size == MaxCommand; (errCommand == nil) != want || (errPattern == nil) != want {
 			t.Errorf("%d bytes: %v; %v", size, errCommand, errPattern)
+		}
+	}
+}
+
+func TestAnyCommandReplacesTheForcedCommand(t *testing.T) {
+	k, err := ParseExemptKey("backup", exemptKey, "", "", true)
+	if err != nil || k.AuthorizedKey() != "restrict,pty,port-forwarding "+exemptKey {
+		t.Errorf("got %q, %v", k.AuthorizedKey(), err)
+	}
+	if _, err := ParseExemptKey("backup", exemptKey, "id", "", true); err == nil {
+		t.Error("a command was accepted together with any_command")
+	}
+}
+
+func TestWhichKeyTypesCanBeExempt(t *testing.T) {
+	certificate := &ssh.Certificate{Key: signer("backup").PublicKey(), CertType: ssh.UserCert}
+	if err := signtest.SignCertificate(certificate, signer("ca")); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		line string
+		want bool
+	}{
+		"2048-bit RSA":       {string(ssh.MarshalAuthorizedKey(signtest.RSA(2048).PublicKey())), true},
+		"a certificate":      {string(ssh.MarshalAuthorizedKey(certificate)), false},
+		"a mislabelled type": {strings.Replace(exemptKey, "ssh-ed25519", "ssh-rsa", 1), false},
+	} {
+		if _, err := ParseExemptKey("backup", c.line, "id", "", false); (err == nil) != c.want {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

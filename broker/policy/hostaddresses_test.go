@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,6 +23,15 @@ func TestInvalidHostAddressesAreRefused(t *testing.T) {
 		doc.HostAddresses = listed
 		if got := fmt.Sprint(doc.Check()); !strings.Contains(got, want) {
 			t.Errorf("%v: got %s, want %s", listed, got, want)
+		}
+	}
+}
+
+func TestListedAddressesReplaceThoseOfTheEnrolment(t *testing.T) {
+	d := Document{HostAddresses: map[statement.HostName][]string{"db1": {"listed"}}}
+	for host, want := range map[statement.HostName]string{"db1": "listed", "db2": "enrolled"} {
+		if got := d.AddressesOf(host, []string{"enrolled"}); !slices.Equal(got, []string{want}) {
+			t.Errorf("%s: got %v, want %s", host, got, want)
 		}
 	}
 }

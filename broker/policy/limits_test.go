@@ -348,3 +348,35 @@ func TestWhatARoleForSSOUsersMayHave(t *testing.T) {
 		}, "not listed under issuers"},
 	})
 }
+
+func TestLimitsOfGroupNamesAndSelectors(t *testing.T) {
+	group := func(length int) func(*Document) {
+		return func(d *Document) { d.Groups[GroupName(strings.Repeat("g", length))] = []statement.Person{"bob"} }
+	}
+	checkProblems(t, map[string]problemCase{
+		"the longest group name": {group(63), ""},
+		"a longer group name":    {group(64), "groups.ggg"},
+		"any host and labels":    {inRoot(func(r *Role) { r.Hosts.Labels = numbered(1) }), "exactly one of any"},
+	})
+}
+
+func TestMinimalRolesAreValid(t *testing.T) {
+	sudo := []SudoRule{{As: "root", Commands: []Command{"/bin/df", "/bin/id"}}}
+	only := func(give func(*Role)) func(*Document) {
+		return changingRole("web-deploy", func(r *Role) {
+			r.Accounts = nil
+			r.OwnAccount = OwnAccountNone
+			give(r)
+		})
+	}
+	checkProblems(t, map[string]problemCase{
+		"only sudo":        {only(func(r *Role) { r.Sudo = sudo }), ""},
+		"only a group":     {only(func(r *Role) { r.Groups = []UnixGroup{"www-data"} }), ""},
+		"only own_account": {only(func(r *Role) { r.OwnAccount = OwnAccountOpen }), ""},
+		"only preapproved SSO users, who need no security key": {changingRole("reports", func(r *Role) {
+			r.Eligible = nil
+			r.Active = []Eligibility{{Who: "corp:analysts"}}
+			r.PlainKey = false
+		}), ""},
+	})
+}

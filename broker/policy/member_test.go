@@ -118,3 +118,12 @@ func TestDecodingRefusesInvalidNames(t *testing.T) {
 		t.Errorf("a name in capitals is accepted, or changes the value: %q, %q", custodian, group)
 	}
 }
+
+func TestAUserCannotClaimAnotherUsersKey(t *testing.T) {
+	d := example()
+	for owner, want := range map[string]bool{"alice": true, "stranger": true, "bob": false} {
+		if err := CheckKeyOwner(&d, "alice", key(owner)); (err == nil) != want {
+			t.Errorf("alice with the key of %s: %v", owner, err)
+		}
+	}
+}

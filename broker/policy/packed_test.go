@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"pim-ssh/broker/statement"
@@ -140,6 +141,93 @@ func TestADeltaCannotExpandPastThePolicyLimit(t *testing.T) {
 	copyAll := []byte{0, 0, 0, 0, 0, 0, 1, 0, 0}
 	if _, err := applyDelta(nil, make([]byte, 1<<16), bytes.Repeat(copyAll, 17)); err == nil {
 		t.Error("it gave more than 1 MiB")
+	}
+}
+
+func TestADeltaCanExpandToExactlyThePolicyLimit(t *testing.T) {
+	c := withPaddedRevisions(2)
+	if got := len(c.Proof(2).Payload); got != statement.MaxPolicy {
+		t.Errorf("it expands to %d bytes", got)
+	}
+}
+
+func TestAMalformedDeltaIsRefused(t *testing.T) {
+	c, _ := withJoiners(t, 1)
+	for name, steps := range map[string][]byte{
+		"the added bytes are missing":   {0, 0, 99, 0, 0, 0, 0, 0, 0},
+		"the length to copy is missing": {0, 0, 0, 0, 0, 0},
+	} {
+		delta := append([]byte{deltaMark, 0, 0, 0, 2}, steps...)
+		if _, err := c.Unpack(statement.Proof{Payload: delta}); !errors.Is(err, errDelta) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+	if _, err := Verify([]statement.Proof{{Payload: []byte{deltaMark, 0, 0, 0, 1}}}); err == nil {
+		t.Error("a delta was accepted as revision 1, which has no base")
+	}
+}
+
+func TestADeltaCopiesItsBaseFromTheFirstByteToTheLast(t *testing.T) {
+	base := bytes.Repeat([]byte("a"), deltaBlock)
+	payload := append([]byte("b"), base...)
+	if delta := makeDelta(2, base, payload); bytes.Contains(delta, []byte("a")) {
+		t.Errorf("the delta repeats its base: %q", delta)
+	}
+}
+
+func TestARevisionThatSharesNothingWithItsBaseIsStoredWhole(t *testing.T) {
+	c := withPayloads("first", "second")
+	for _, p := range []statement.Proof{c.Packed(1)[0], c.Proof(2)} {
+		if string(p.Payload) != "second" {
+			t.Errorf("got %q", p.Payload)
+		}
+	}
+}
+
+func TestAChainRecognizesItsRevisionsInBothForms(t *testing.T) {
+	c, proofs := withJoiners(t, 2)
+	packed := c.Packed(1)[0]
+	for form, p := range map[string]statement.Proof{"whole": proofs[1], "packed": packed} {
+		if _, err := c.Unpack(p); !errors.Is(err, ErrKnown) {
+			t.Errorf("%s: Unpack returned %v", form, err)
+		}
+		if !reflect.DeepEqual(c.Whole(p), proofs[1]) {
+			t.Errorf("%s: Whole did not return the signed revision", form)
+		}
+		if !reflect.DeepEqual(c.Until(1).Whole(p), p) {
+			t.Errorf("%s: Whole changed a revision that is newer than the chain", form)
+		}
+	}
+}
+
+func TestVerifySaysWhatIsWrongWithAHistory(t *testing.T) {
+	_, proofs := withJoiners(t, 3)
+	altered := proofs[1]
+	altered.Payload = bytes.ReplaceAll(altered.Payload, []byte("joiner"), []byte("joined"))
+	for want, history := range map[string][]statement.Proof{
+		"does not contain a policy":  nil,
+		"a line is repeated":         {proofs[0], proofs[0]},
+		"revision 2 must come first": {proofs[0], proofs[2]},
+		"signature 1":                {proofs[0], altered},
+	} {
+		// Put the valid history in the cache, which must not hide the problem.
+		if _, err := Verify(proofs); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Verify(history); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestOnlyAHistoryOfMoreThan6MiBIsExportedPacked(t *testing.T) {
+	c := withPaddedRevisions(7)
+	for revisions, want := range map[uint64]bool{6: false, 7: true} {
+		second := c.Until(revisions).Export()[1]
+		isPacked := len(second.Payload) < statement.MaxPolicy
+		if isPacked != want {
+			t.Errorf("%d MiB: packed is %v", revisions, isPacked)
+		}
 	}
 }
 

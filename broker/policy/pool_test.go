@@ -27,3 +27,9 @@ func TestAPoolHasOnlyItsNamesAndAddresses(t *testing.T) {
 		t.Errorf("a host of the pool has the labels %v", got)
 	}
 }
+
+func TestAnInstanceIDCannotGiveANameOutsideThePool(t *testing.T) {
+	if name, ok := NamePattern("web-*").With("1.example.org"); ok {
+		t.Errorf("%s was accepted", name)
+	}
+}

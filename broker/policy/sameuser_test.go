@@ -49,3 +49,10 @@ func TestAccountIsTaken(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlySSOUsersHaveNamesakes(t *testing.T) {
+	doc := policy.Document{V: policy.SSOVersion}
+	if got := doc.Namesakes("bob"); got != nil {
+		t.Errorf("got %v", got)
+	}
+}
