@@ -269,7 +269,7 @@ func printAdded(c *cli.Connection, ch change, outcome addedJSON) error {
 	doc := c.Policy()
 	switch {
 	case ch.purpose != newRights && outcome.Key != "" && outcome.InForce():
-		c.Term.Info("%s can now use the computer with the key %s; for yet another computer, repeat this command",
+		c.Term.Info("%s can now use the computer with the key %s; for yet another, run: pim-ssh user add %[1]s --new-computer",
 			ch.user, outcome.Key.Fingerprint())
 	case !outcome.InForce():
 		c.Term.Info("%s gets access when revision %d takes effect", ch.user, outcome.Revision)
