@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/packaging/wait"
 )
 
 // computer is where someone runs pim-ssh.
@@ -278,12 +279,18 @@ func (pc *computer) followHint(refused outcome, hints *int) {
 		pc.c.fail("the hints do not lead to success", refused)
 	}
 	*hints--
+	pc.c.tell("# %s", strings.TrimSpace(hint[0]))
 	pc.c.reach("hint: " + strings.Fields(hint[1])[0])
 	switch {
 	case strings.HasPrefix(hint[1], "request "):
 		pc.getRole(hint[1])
 	case strings.HasPrefix(hint[1], "login"):
 		pc.logIn(hint[1])
+	case strings.HasPrefix(hint[1], "policy decline"):
+		pc.persist(hint[1], hints)
+		// Within the same second, the next proposal would be identical to the declined one. Nobody types that fast.
+		declined := pc.c.now().Unix()
+		wait.For(pc.t, "the next second", func() bool { return pc.c.now().Unix() > declined })
 	default:
 		pc.persist(strings.TrimSuffix(hint[1], ", then run this command again"), hints)
 	}
