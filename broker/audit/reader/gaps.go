@@ -155,10 +155,17 @@ func (s *Selection) Covered() summary.Question {
 	return q
 }
 
-// lastKeptBy returns the time of the last event before a restore, or zero if it cannot be read. It skips events that are
-// dated after the restore, because the brokers' clocks were wrong then.
-func (s *Selection) lastKeptBy(restore event.Header) statement.Time {
-	for index := restore.Index; index > 0; index-- {
+// lastKeptBy returns the time of the last event in the backup that was restored, or zero if it cannot be read. It skips
+// events that are dated after the restore, because the brokers' clocks were wrong then.
+func (s *Selection) lastKeptBy(restore *event.EpochBegun) statement.Time {
+	// The events just before the restore need not be from the backup. A restore logs newer policy revisions again, and
+	// dates them after their delay.
+	end := restore.Index
+	if backup, isStated := summary.Body[statement.Restore](restore.Proof).BackupEnd(); isStated {
+		end = min(end, backup.Events)
+	}
+
+	for index := end; index > 0; index-- {
 		e, err := s.event(index - 1)
 		if err != nil {
 			break

@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -127,6 +128,24 @@ func TestARestoreIsAGapFromTheLastEventThatItKept(t *testing.T) {
 		if err != nil || reasonsOf(got.Verdict) != want {
 			t.Errorf("%+v: got %q and error %v, want %q", q, reasonsOf(got.Verdict), err, want)
 		}
+	}
+}
+
+// A restore logs the revisions that are newer than the backup again, and dates them after their delay.
+func TestEventsThatARestoreAddsDoNotShortenItsGap(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.pass(1)
+	restore := statement.Restore{Backup: statement.BackupEnd{Events: uint64(len(h.Events))}}
+	q := summary.Question{Since: h.Now + 60, Until: h.Now + 120}
+	h.Now += hour
+	h.Add(&event.RulesRaised{Rules: event.Rules, Person: "dave"})
+	h.Now += hour
+	h.Add(&event.EpochBegun{Epoch: 1, Rules: event.Rules, Person: "dave", Proof: brokertest.Unsigned(restore)})
+	h.pass(1)
+
+	got, err := h.answer(t, Selection{Question: q}, h.serveAll(t, h.Events))
+	if err != nil || reasonsOf(got.Verdict) != "restored" {
+		t.Errorf("got %+v and error %v, want the restore's gap", got.Verdict, err)
 	}
 }
 

@@ -46,7 +46,7 @@ func (s *Selection) plan() (plan, error) {
 
 // findPeriod converts the query's time range to a range of log indexes. It returns the query with that range, and the
 // index of the first event after the period.
-func (s *Selection) findPeriod(restores ...event.Header) (summary.Lookup, uint64, error) {
+func (s *Selection) findPeriod(restores ...*event.EpochBegun) (summary.Lookup, uint64, error) {
 	size := s.auditLog.Head.Size
 	first, errFirst := s.firstAt(s.Since, 0, restores...)
 	end, err := s.firstAt(s.Until, size, restores...)
@@ -135,7 +135,7 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 }
 
 // restoresFrom returns the restores that were logged from an index on.
-func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err error) {
+func (s *Selection) restoresFrom(start uint64) (restores []*event.EpochBegun, err error) {
 	if start == s.auditLog.Head.Size {
 		return nil, nil
 	}
@@ -154,7 +154,7 @@ func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err err
 	p.start = start
 	err = s.read(p, func(e event.Event) error {
 		if begun, isRestore := e.(*event.EpochBegun); isRestore {
-			restores = append(restores, begun.Header)
+			restores = append(restores, begun)
 		}
 		return nil
 	})
@@ -167,7 +167,7 @@ func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err err
 // Event times normally only increase. The exception is a restore after the brokers' clocks were ahead, which sets the
 // time back. Earlier events with a later date are then treated as if they happened at that restore. If the caller does
 // not pass the restores, the result may be too low, but never too high.
-func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event.Header) (index uint64, err error) {
+func (s *Selection) firstAt(at statement.Time, without uint64, restores ...*event.EpochBegun) (index uint64, err error) {
 	if at == 0 {
 		return without, nil
 	}

@@ -128,15 +128,17 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 
 // noteRestore corrects the time at which removed users lost access, after a restore from backup.
 //
-// If a user was removed after the backup was taken, the restore logs that policy revision again, with the time of the
-// backup's last event. The user still had access at that time, so the report shows the time of the restore instead.
+// If a user was removed after the backup was taken, the restore logs that policy revision again, with the earliest time
+// at which it could have taken effect. The user may still have had access then, so the report shows the time of the
+// restore instead.
 func (m *months) noteRestore(gap verdict.Reason) {
+	isInGap := func(at statement.Time) bool { return at != 0 && at >= gap.From && at <= gap.Until }
 	for _, l := range m.leavers {
-		if l.removed != 0 && l.CutOff == gap.From {
+		if l.removed != 0 && isInGap(l.CutOff) {
 			l.CutOff = gap.Until
 			l.isRestored = true
 		}
-		if l.removed != 0 && l.removed == gap.From {
+		if isInGap(l.removed) {
 			l.removed = gap.Until
 		}
 	}

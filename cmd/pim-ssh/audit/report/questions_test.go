@@ -271,7 +271,7 @@ func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
 	revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
 
 	m, _ := pageOf(t, d, log)
-	m.noteGaps(reader.Gaps{Reasons: []verdict.Reason{{Code: reader.Restored, From: log.Now, Until: log.Now + 20*hour}}})
+	m.noteGaps(reader.Gaps{Reasons: []verdict.Reason{{Code: reader.Restored, From: log.Now - hour, Until: log.Now + 20*hour}}})
 	if got, want := m.leavers["zoe"].When(), "Dec 1, 20:00 or earlier"; got != want {
 		t.Errorf("zoe was cut off on %q, want %q", got, want)
 	}
