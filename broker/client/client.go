@@ -130,11 +130,11 @@ func (c *Client) warnOfExpiry() {
 	}
 	c.warnedOf = c.chain.Ref()
 	if expires <= c.Clock() {
-		c.config.Warn("the policy expired at %s: no grant, login or sudo run can start until the stewards renew it with: pim-ssh "+
+		c.config.Warn("the policy expired at %s: no grant, or session under one, can start until the stewards renew it with: pim-ssh "+
 			"policy renew", expires)
 		return
 	}
-	c.config.Warn("the policy expires at %s, and no grant, login or sudo run can start after that; the stewards %s can renew it "+
+	c.config.Warn("the policy expires at %s, and no grant, or session under one, can start after that; the stewards %s can renew it "+
 		"with: pim-ssh policy renew", expires, c.Policy().Stewards.People)
 }
 

@@ -78,9 +78,9 @@ const (
 func checkExpiry(_ context.Context, c *cli.Connection) Result {
 	switch doc := c.Policy(); {
 	case doc.Expires <= c.Clock():
-		return missing("it expired at %s, so no grant, login or sudo run can start", c.Instant(doc.Expires)).run("pim-ssh policy renew")
+		return missing("it expired at %s, so no grant, or session under one, can start", c.Instant(doc.Expires)).run("pim-ssh policy renew")
 	case doc.Expires <= c.Clock().Add(renewalNotice):
-		return missing("it expires at %s, and then no grant, login or sudo run can start", c.Instant(doc.Expires)).run("pim-ssh policy renew")
+		return missing("it expires at %s, and then no grant, or session under one, can start", c.Instant(doc.Expires)).run("pim-ssh policy renew")
 	default:
 		return present("revision %d is valid until %s", doc.Revision, c.Instant(doc.Expires))
 	}
