@@ -103,9 +103,9 @@ func TestModuleFitsFedorasPolicy(t *testing.T) {
 		}
 	}
 	for policy, want := range map[string][]string{
-		"c9s":   {"module", "pim_ssh_fedora", "pim_ssh_screen"},
-		"c10s":  {"module", "pim_ssh_fedora", "pim_ssh_screen"},
-		"later": {"module", "pim_ssh_custodians_shell", "pim_ssh_fedora", "pim_ssh_screen", "pim_ssh_sshd_session"},
+		"c9s":   {"module", "pim_ssh_fedora", "pim_ssh_screen_fedora"},
+		"c10s":  {"module", "pim_ssh_fedora", "pim_ssh_screen_fedora"},
+		"later": {"module", "pim_ssh_custodians_shell", "pim_ssh_fedora", "pim_ssh_screen_fedora", "pim_ssh_sshd_session"},
 	} {
 		active := slices.DeleteFunc(slices.Sorted(maps.Keys(needs)), func(block string) bool {
 			return slices.ContainsFunc(needs[block], func(name string) bool { return !slices.Contains(policiesWith[name], policy) })
