@@ -45,6 +45,7 @@ func upgradeFrom(t *testing.T, r release) {
 	l.wantOneRecord(today, people.acknowledged)
 	l.readEverything(today).wantAll(t, before, "after the upgrade")
 	l.wantNoFailedGrant(today, "after the upgrade")
+	l.wantRestoreInVerdict(today)
 	l.readEverything(old).wantAll(t, before, "with the released client, after the upgrade")
 	if t.Failed() {
 		return
@@ -82,6 +83,16 @@ func upgradeFrom(t *testing.T, r release) {
 	l.wantNoFailedGrant(today, "with upgraded hosts")
 	l.restoreOldBackup(today)
 	l.wantNoFailedGrant(today, "after the restore")
+}
+
+// wantRestoreInVerdict checks that a search finds the restore that the released version made, although that version's
+// index may not list it.
+func (l *usedDeployment) wantRestoreInVerdict(b build) {
+	l.t.Helper()
+	out, talk, _ := l.people["frank"].run(b, "audit", "grants", "--since", "1d", "--user", "carol")
+	if !strings.Contains(out+talk, "the brokers were restored from a backup") {
+		l.t.Errorf("the verdict does not name the restore:\n%s%s", out, talk)
+	}
 }
 
 // useReleasedClient takes a request from start to end with a pim-ssh that has not been upgraded.
