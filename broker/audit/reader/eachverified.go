@@ -32,7 +32,8 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 	found := verdict.Of()
 	checker := eventcheck.New(hosts.Trust())
 	var previous event.Event
-	err = s.Each(func(e event.Event, row summary.Event) error {
+	isNeeded := func(e event.Event) bool { return e.Head().At >= s.Since && !event.HasPolicy(e) }
+	err = s.each(isNeeded, func(e event.Event, row summary.Event) error {
 		if e == previous || found.State != verdict.Verified { // check each event only once, even if it is a batch with many rows
 			return take(e, row)
 		}

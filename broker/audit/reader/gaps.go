@@ -37,7 +37,7 @@ func (x *gatherer) gaps() (Gaps, error) {
 		return Gaps{Reasons: uncovered}, err
 	}
 
-	found, err := s.ask(summary.Question{Since: s.Since, Until: s.Until, Host: s.Host}).findGaps(x.members)
+	found, err := s.ask(summary.Question{Since: s.Since, Until: s.Until, Host: s.Host}).findGaps()
 	if err != nil {
 		return found, s.logs.tolerateArchive(err)
 	}
@@ -52,7 +52,7 @@ func (x *gatherer) gaps() (Gaps, error) {
 
 // findGaps looks for all signs that the log lacks events from the queried period, such as restores and missing host
 // reports.
-func (s *Selection) findGaps(members *membership) (Gaps, error) {
+func (s *Selection) findGaps() (Gaps, error) {
 	if s.missing == nil || s.missing.Question != s.Question {
 		s.NoCommands = true // Grants is called only to fill s.missing, so it need not collect the sudo commands.
 		if _, err := s.Grants(); err != nil {
@@ -61,7 +61,7 @@ func (s *Selection) findGaps(members *membership) (Gaps, error) {
 	}
 
 	ofLog, errLog := s.LogGaps()
-	hosts, errHosts := s.checkHosts(members)
+	hosts, errHosts := s.checkHosts()
 	found := Gaps{Reasons: slices.Concat(ofLog, hosts, s.missing.found), logged: s.missing.grants}
 	return found, cmp.Or(errLog, errHosts)
 }
@@ -179,9 +179,9 @@ func (s *Selection) lastKeptBy(restore *event.EpochBegun) statement.Time {
 
 // checkHosts looks for host reports from the period that the log lacks. It finds both gaps in a host's sequence
 // numbers, and hosts that may not have sent all their reports yet.
-func (s *Selection) checkHosts(members *membership) (found []verdict.Reason, _ error) {
+func (s *Selection) checkHosts() (found []verdict.Reason, _ error) {
 	end := min(cmp.Or(s.Until, s.now), s.now)
-	if err := members.readAll(); err != nil || s.Since > end {
+	if err := s.members.readAll(); err != nil || s.Since > end {
 		return found, err
 	}
 	if s.statuses.err != nil {
@@ -189,9 +189,9 @@ func (s *Selection) checkHosts(members *membership) (found []verdict.Reason, _ e
 	}
 
 	var all []*machine
-	for _, host := range slices.Sorted(maps.Keys(members.events)) {
+	for _, host := range slices.Sorted(maps.Keys(s.members.events)) {
 		if s.Host == "" || host == s.Host {
-			all = append(all, machinesIn(host, members.all.Machines[host], s.Since, end)...)
+			all = append(all, machinesIn(host, s.members.all.Machines[host], s.Since, end)...)
 		}
 	}
 
@@ -204,7 +204,7 @@ func (s *Selection) checkHosts(members *membership) (found []verdict.Reason, _ e
 	}
 
 	for _, m := range all {
-		m.lastTally = members.tallies[m.Identity]
+		m.lastTally = s.members.tallies[m.Identity]
 		found = append(found, m.gaps...)
 		found = append(found, s.checkTail(m, end)...)
 	}

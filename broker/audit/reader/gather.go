@@ -29,7 +29,7 @@ type gatherer struct {
 }
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
-	x := &gatherer{auditLog: s, members: newMembership(s), causes: map[uint64]event.Event{}, tallies: map[statement.Key]hoststate.Tally{},
+	x := &gatherer{auditLog: s, members: s.members, causes: map[uint64]event.Event{}, tallies: map[statement.Key]hoststate.Tally{},
 		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true, LastRevisions: map[string]uint64{}}}
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)

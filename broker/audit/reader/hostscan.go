@@ -16,6 +16,8 @@ type hostScan struct {
 	since statement.Time
 	take  func(event.Event) (isDone bool) // called for each report from the host, and each time the host enrols, renews or leaves
 
+	verifies bool // take verifies the signature of each report
+
 	next   uint64 // the index of the next event to read
 	isDone bool
 }
@@ -88,8 +90,17 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 		running[scan.host] = scan
 	}
 
+	// Verify ahead only when reading every event. With an index, each further event may cost a download.
+	var isNeeded func(event.Event) bool
+	if p.index == nil && scans[0].verifies {
+		isNeeded = func(e event.Event) bool {
+			reported, isReport := e.(*event.HostReported)
+			return isReport && running[reported.Host] != nil
+		}
+	}
+
 	next := p.stop
-	err := s.read(p, func(e event.Event) error {
+	err := s.readVerifyingAhead(p, isNeeded, func(e event.Event) error {
 		host := memberOf(e)
 		if reported, is := e.(*event.HostReported); is {
 			host = reported.Host

@@ -149,7 +149,7 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 // scanOf returns a scan of one host name's reports. Several machines may have had that name over time, so the scan
 // offers each report to all of them.
 func (p pass) scanOf(machines []*machine) *hostScan {
-	return &hostScan{host: machines[0].name, since: p.from, take: func(e event.Event) bool {
+	return &hostScan{host: machines[0].name, since: p.from, verifies: true, take: func(e event.Event) bool {
 		reported, isReport := e.(*event.HostReported)
 		if !isReport {
 			return false

@@ -94,6 +94,30 @@ func (s *Selection) readAhead(p plan, take func(event.Event)) (err error) {
 	return err
 }
 
+// readVerifyingAhead is like the read method, for a callback that verifies the signatures of the events for which
+// isNeeded returns true. Unless isNeeded is nil, it reads some events beyond the one at which the callback stops.
+func (s *Selection) readVerifyingAhead(p plan, isNeeded func(event.Event) bool, take func(event.Event) error) error {
+	if isNeeded == nil {
+		return s.read(p, take)
+	}
+
+	var errRead error
+	events := func(yield func(event.Event) bool) {
+		errRead = s.read(p, func(e event.Event) error {
+			if !yield(e) {
+				return errEnough
+			}
+			return nil
+		})
+	}
+	for e := range event.VerifyAhead(events, isNeeded) {
+		if err := take(e); err != nil {
+			return err
+		}
+	}
+	return errRead
+}
+
 // read reads the events that the plan p selects, in log order, and passes each to the take function.
 func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 	page := p.page
@@ -134,12 +158,26 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 	return nil
 }
 
-// restoresFrom returns the restores that were logged from an index on.
-func (s *Selection) restoresFrom(start uint64) (restores []*event.EpochBegun, err error) {
-	if start == s.auditLog.Head.Size {
-		return nil, nil
-	}
+// knownRestores caches the restores from an index on, because finding them without an index means reading every event.
+type knownRestores struct {
+	start uint64
+	all   []*event.EpochBegun
+}
 
+// restoresFrom returns the restores that were logged from an index on.
+func (s *Selection) restoresFrom(start uint64) ([]*event.EpochBegun, error) {
+	if start < s.knownRestores.start {
+		found, err := s.findRestores(start)
+		if err != nil {
+			return found, err
+		}
+		*s.knownRestores = knownRestores{start, found}
+	}
+	all := s.knownRestores.all
+	return all[sort.Search(len(all), func(i int) bool { return all[i].Index >= start }):], nil
+}
+
+func (s *Selection) findRestores(start uint64) (restores []*event.EpochBegun, err error) {
 	finder := *s
 	if start >= s.log.First() {
 		// Do not search the archive. The query below also matches identity providers' keys, and would open the archive

@@ -45,6 +45,10 @@ type Selection struct {
 	index  indexFunc
 	across *acrossIndex // nil if there is no archive
 
+	// These caches are shared with the copies that the ask method makes.
+	members       *membership
+	knownRestores *knownRestores
+
 	statuses hostStatuses // the hosts' statuses, fetched before the log was read
 	missing  *grantFinder // finds grants that the log lacks; set by the last call of the Grants method
 
@@ -70,6 +74,7 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 	s.auditLog = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
 	s.chain = l.config.Chain()
 	s.now = l.config.clock()
+	s.makeCaches()
 	if r.index != nil && !s.NoIndex {
 		s.indexes = l.indexesFor(r)
 		s.index = s.indexes.next
@@ -87,6 +92,11 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 		_, err = s.leaf(0)
 	}
 	return err
+}
+
+func (s *Selection) makeCaches() {
+	s.members = newMembership(s)
+	s.knownRestores = &knownRestores{start: s.auditLog.Head.Size}
 }
 
 // Basis says which audit log, and which brokers, an answer is based on.
@@ -164,7 +174,10 @@ func (s *Selection) checkNames() error {
 
 // Each calls take with each matching event and its summary, in order, until take returns an error. If an event is a
 // batch of host reports, take is called once for each matching report.
-func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
+func (s *Selection) Each(take func(event.Event, summary.Event) error) error { return s.each(nil, take) }
+
+// each implements Each. See readVerifyingAhead for the first argument.
+func (s *Selection) each(isNeeded func(event.Event) bool, take func(event.Event, summary.Event) error) error {
 	p, err := s.plan()
 	if err != nil {
 		return err
@@ -185,7 +198,7 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	found := false
 	next := p.First
 	follow := func(f *summary.Follower) error {
-		return s.read(p, func(e event.Event) error {
+		return s.readVerifyingAhead(p, isNeeded, func(e event.Event) error {
 			whole, complete := f.Row(e)
 			if whole.Index < next {
 				return nil

@@ -64,10 +64,12 @@ func (r *memoryRecord) read(path string) ([]byte, error) {
 
 func (r *memoryRecord) selection(q summary.Question) *Selection {
 	r.bundles = 0
-	return &Selection{Question: q, auditLog: tiles.Reader{Source: r.read, Head: r.head}, chain: r.chain, now: day(1000),
+	s := &Selection{Question: q, auditLog: tiles.Reader{Source: r.read, Head: r.head}, chain: r.chain, now: day(1000),
 		index: func(l summary.Lookup, from uint64) ([]uint64, error) {
 			return r.history.EventsFor(l, from, r.page), nil
 		}}
+	s.makeCaches()
+	return s
 }
 
 // newFleet returns the record of so many days. Each host has five grants a day, of seven events each; "rare" has one.

@@ -71,9 +71,13 @@ func NewLog(in Input) *Log {
 		}
 	}
 
-	for _, e := range in.Events {
-		if e, is := e.(*event.HostReported); is && (in.Host == "" || e.Host == in.Host) {
-			l.addReport(e)
+	isNeeded := func(e event.Event) bool {
+		reported, isReport := e.(*event.HostReported)
+		return isReport && (in.Host == "" || reported.Host == in.Host)
+	}
+	for e := range event.VerifyAhead(slices.Values(in.Events), isNeeded) {
+		if isNeeded(e) {
+			l.addReport(e.(*event.HostReported))
 		}
 	}
 	return l
