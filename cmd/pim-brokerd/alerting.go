@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/history"
@@ -46,16 +45,6 @@ func newOversight(m *member, credentials string) *oversight {
 	if err := o.history.Load(o.history.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		m.log.Warn("cannot use the history file; rebuilding it", "error", err)
 	}
-
-	var lastRestore uint64
-	err := node.ReadStaleUnsynced(func(s *fsm.State) { lastRestore = s.Epoch().Index })
-	if err == nil {
-		err = o.history.AddMissingRestores(lastRestore)
-	}
-	if err != nil {
-		m.log.Warn("cannot add earlier restores to the audit log's index", "error", err)
-	}
-
 	o.notifier = notify.New(notify.Config{Addresses: m.config.Notify, Feeds: m.config.Feed, Credentials: credentials,
 		File: filepath.Join(m.config.Dir, cursorsFile), History: o.history.History, Cluster: m, Now: clock, Log: m.log})
 	return o

@@ -39,8 +39,10 @@ type History struct {
 	tell func(summary.Event)
 
 	saving  sync.Mutex   // held while the file is written, so that no older content replaces it
-	mu      sync.RWMutex // guards the derived field; write-locked for one batch of events at a time
+	mu      sync.RWMutex // guards the fields below; write-locked for one batch of events at a time
 	derived derived
+
+	searched uint64 // how many events addOldRestores has searched
 }
 
 // derived is all the state that is computed from the audit log.
@@ -88,6 +90,11 @@ func (h *History) readBatch() (n int, err error) {
 		}
 		if h.derived.First < first {
 			h.derived.forget(first)
+		}
+		if !h.derived.Index.HasRestores {
+			err = h.addOldRestores()
+			n = batchSize // there is more to read
+			return nil
 		}
 
 		var leaves [][]byte

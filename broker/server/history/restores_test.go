@@ -24,9 +24,16 @@ func TestRestoresAreAddedToAnIndexThatLacksThem(t *testing.T) {
 	restore()
 	must(t, h.CatchUp(t.Context()))
 
-	h.derived.Index.Keys = indexes{} // as 0.4.0 saved it
-	must(t, h.AddMissingRestores(restores[2]))
-	if diff := cmp.Diff(restores, slices.Collect(h.derived.Index.Keys.all)); diff != "" {
+	// Save the index as 0.4.0 did.
+	h.derived.Index.Keys = indexes{}
+	h.derived.Index.HasRestores = false
+	must(t, h.save(h.File))
+	restore()
+
+	upgraded := l.runner(t)
+	must(t, upgraded.Load(h.File))
+	must(t, upgraded.CatchUp(t.Context()))
+	if diff := cmp.Diff(restores, slices.Collect(upgraded.derived.Index.Keys.all)); diff != "" {
 		t.Errorf("the restores in the index (-want +got):\n%s", diff)
 	}
 }
