@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// lookahead is how many events VerifyAhead reads before its caller needs them. Their decoded messages must fit into
-// package statement's cache.
+// lookahead is how many events VerifyAhead reads before its caller needs them. It must stay below maxBatches in
+// package statement, or decoded batches of reports would leave the cache before they are used.
 const lookahead = 64
 
 // VerifyAhead yields the same events in the same order. Meanwhile, it uses all processors to verify the signatures of

@@ -32,7 +32,7 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 	found := verdict.Of()
 	checker := eventcheck.New(hosts.Trust())
 	var previous event.Event
-	isNeeded := func(e event.Event) bool { return e.Head().At >= s.Since && !event.HasPolicy(e) }
+	isNeeded := func(e event.Event) bool { return s.Overlaps(e.Head().At, e.Head().At) && !event.HasPolicy(e) }
 	err = s.each(isNeeded, func(e event.Event, row summary.Event) error {
 		if e == previous || found.State != verdict.Verified { // check each event only once, even if it is a batch with many rows
 			return take(e, row)

@@ -131,6 +131,25 @@ func TestARestoreIsAGapFromTheLastEventThatItKept(t *testing.T) {
 	}
 }
 
+func TestCachedRestoresServeEarlierAndLaterPeriods(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.pass(1)
+	restored := h.Now
+	h.Add(&event.EpochBegun{Epoch: 1, Rules: event.Rules, Person: "dave"})
+	h.pass(1)
+
+	s := h.selection(t, Selection{}, h.serveAll(t, h.Events))
+	for _, step := range []struct {
+		since statement.Time
+		gaps  int
+	}{{restored + 1, 0}, {restored - 1, 1}, {restored + 1, 0}} {
+		s.Since = step.since
+		if gaps, err := s.LogGaps(); err != nil || len(gaps) != step.gaps {
+			t.Errorf("since %s: got the gaps %v and error %v, want %d", step.since, gaps, err, step.gaps)
+		}
+	}
+}
+
 // A restore logs the revisions that are newer than the backup again, and dates them after their delay.
 func TestEventsThatARestoreAddsDoNotShortenItsGap(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)

@@ -95,7 +95,7 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 	if p.index == nil && scans[0].verifies {
 		isNeeded = func(e event.Event) bool {
 			reported, isReport := e.(*event.HostReported)
-			return isReport && running[reported.Host] != nil
+			return isReport && running[reported.Host] != nil && reported.At >= running[reported.Host].since
 		}
 	}
 

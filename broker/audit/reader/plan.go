@@ -158,7 +158,8 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 	return nil
 }
 
-// knownRestores caches the restores from an index on, because finding them without an index means reading every event.
+// knownRestores caches the restores from the event "start" on. Without the brokers' indexes, finding them means reading
+// every event.
 type knownRestores struct {
 	start uint64
 	all   []*event.EpochBegun

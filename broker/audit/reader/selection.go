@@ -176,7 +176,7 @@ func (s *Selection) checkNames() error {
 // batch of host reports, take is called once for each matching report.
 func (s *Selection) Each(take func(event.Event, summary.Event) error) error { return s.each(nil, take) }
 
-// each implements Each. See readVerifyingAhead for the first argument.
+// each implements Each. isNeeded selects the events whose signatures take will verify, and may be nil.
 func (s *Selection) each(isNeeded func(event.Event) bool, take func(event.Event, summary.Event) error) error {
 	p, err := s.plan()
 	if err != nil {
