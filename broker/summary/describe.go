@@ -29,7 +29,7 @@ func describe(ev event.Event, row *Event) (what string) {
 		row.Why = Body[statement.End](e.Proof).Reason
 		return "withdraws the request"
 	case *event.RequestExpired:
-		row.Why = endReason(e.Why)
+		row.Why = EndReason(e.Why)
 		return "expired"
 	case *event.PolicyAdopted:
 		if e.StoppedBy != "" {

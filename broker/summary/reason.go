@@ -24,11 +24,11 @@ func Reason(ev event.Event) string {
 // logs written by release 0.1.0.
 var foreignKey = regexp.MustCompile(`the \w+ statement names (\S+) but key (\S+) is not theirs`)
 
-// endReason explains why the brokers ended a request or a grant.
+// EndReason explains why the brokers ended a request or a grant.
 //
 // It rewords one reason, "key-foreign", which says that the signing key is not the user's and so sounds like a forgery.
 // The signature was accepted earlier, so the real cause must be that a policy change removed the key.
-func endReason(why broker.Reason) string {
+func EndReason(why broker.Reason) string {
 	worded := why.WordedBy(math.MaxInt, map[broker.Code]broker.Wording{
 		"key-foreign": {Text: "a policy change removed {person} or their key {key}"}})
 	return foreignKey.ReplaceAllString(worded.Text, "a policy change removed $1 or their key $2")
@@ -44,7 +44,7 @@ func revocationReason(e *event.GrantRevoked) string {
 	case e.Proof != nil:
 		return e.Why.String()
 	case e.Person == "" && policyCause().MatchString(string(e.Why.Code)+e.Why.Text):
-		return "the policy changed: " + endReason(e.Why)
+		return "the policy changed: " + EndReason(e.Why)
 	}
-	return endReason(e.Why)
+	return EndReason(e.Why)
 }

@@ -70,7 +70,7 @@ func effectOnGrant(c *cli.Connection, before, after policy.Chain, d broker.Dossi
 	next, err := broker.Prove(after, d)
 	switch {
 	case err != nil:
-		return "ends, with its sessions and extensions: " + err.Error()
+		return "ends, with its sessions and extensions: " + summary.EndReason(broker.ReasonOf(err))
 	case next.Until < old.Until:
 		return "ends " + c.Time(max(next.Until, c.Clock())) + " instead of " + c.Time(old.Until)
 	case !reflect.DeepEqual(accessOf(old), accessOf(next)):
@@ -92,7 +92,7 @@ func effectOnRequest(before, after policy.Chain, d broker.Dossier) string {
 	next, err := broker.CheckDossier(after, d)
 	switch {
 	case err != nil:
-		return "can no longer be granted: " + err.Error()
+		return "can no longer be granted: " + summary.EndReason(broker.ReasonOf(err))
 	case old.Missing() > 0 && next.Missing() == 0:
 		return "needs no further approval"
 	}
