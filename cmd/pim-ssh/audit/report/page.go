@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -187,8 +188,16 @@ func (p *page) addEligible() {
 // EligibleFor lists who could request a role at some time in the period.
 func (p *page) EligibleFor(r *roleCounts) (names []statement.Person) {
 	for _, name := range slices.Sorted(maps.Keys(r.eligible)) {
-		if until := r.eligible[name]; until <= p.end() {
-			name += statement.Person(until.Std().Format(" (until Jan 2)"))
+		eligible := r.eligible[name]
+		var limits []string
+		if eligible.from > r.since {
+			limits = append(limits, eligible.from.Std().Format("from Jan 2"))
+		}
+		if eligible.until <= p.end() {
+			limits = append(limits, eligible.until.Std().Format("until Jan 2"))
+		}
+		if len(limits) > 0 {
+			name += statement.Person(" (" + strings.Join(limits, " ") + ")")
 		}
 		names = append(names, name)
 	}

@@ -31,11 +31,14 @@ type roleCounts struct {
 
 	givesRoot bool
 	lastRule  string
-	// eligible maps each eligible user, directory group or workload identity to the time when its eligibility ends.
-	eligible map[statement.Person]statement.Time
+	since     statement.Time // the start of the period, or when the role was added
+	// eligible says when each user, directory group or workload identity was first and last eligible in the period.
+	eligible map[statement.Person]interval
 	uses     map[statement.Person]*use
 	waits    []statement.Seconds
 }
+
+type interval struct{ from, until statement.Time }
 
 // use is one user's use of one role.
 type use struct {
@@ -53,7 +56,7 @@ type request struct {
 
 func (m *months) role(name statement.RoleName) *roleCounts {
 	if m.roles[name] == nil {
-		m.roles[name] = &roleCounts{Name: name, eligible: map[statement.Person]statement.Time{}, uses: map[statement.Person]*use{}}
+		m.roles[name] = &roleCounts{Name: name, eligible: map[statement.Person]interval{}, uses: map[statement.Person]*use{}}
 	}
 	return m.roles[name]
 }
@@ -78,8 +81,10 @@ func appendNew[T comparable](list []T, values ...T) []T {
 // noteEligible notes who was eligible for each role while the policy revision doc was in effect. It considers only the
 // time between the start of the report's period and the "until" argument.
 func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
+	since := max(m.since, m.adopted)
 	for name, role := range doc.Roles {
 		r := m.role(name)
+		r.since = cmp.Or(r.since, since)
 		r.givesRoot = r.givesRoot || lint.GivesRoot(role)
 		if rule := describeRole(role); rule != r.lastRule {
 			r.lastRule = rule
@@ -96,7 +101,7 @@ func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 		}
 		for _, e := range all {
 			end := cmp.Or(e.Until, broker.Never)
-			if e.From > until || end <= max(m.since, m.adopted) {
+			if e.From > until || end <= since {
 				continue
 			}
 			users := doc.Members([]policy.Name{e.Who})
@@ -104,8 +109,10 @@ func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 				users = []statement.Person{statement.Person(e.Who)}
 				m.ByProvider = appendNew(m.ByProvider, users...)
 			}
+			from := max(since, e.From)
 			for _, user := range users {
-				r.eligible[user] = max(r.eligible[user], min(end, until))
+				known := r.eligible[user]
+				r.eligible[user] = interval{min(cmp.Or(known.from, from), from), max(known.until, min(end, until))}
 			}
 		}
 	}
