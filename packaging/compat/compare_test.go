@@ -123,7 +123,7 @@ func missing(where string, before, now any) []string {
 				if more, _ := is[name].(float64); more < count {
 					lost = append(lost, fmt.Sprintf("%s.%s was %v and is %v", where, name, value, is[name]))
 				}
-			} else if !slices.Contains(changingFields, name) {
+			} else if !isChanging(was, name) {
 				lost = append(lost, missing(where+"."+name, value, is[name])...)
 			}
 		}
@@ -141,6 +141,12 @@ func missing(where string, before, now any) []string {
 		}
 	}
 	return lost
+}
+
+// isChanging reports whether a field of an object may differ between two readings. The unverified part of a running
+// grant begins at the host's last report, and hosts keep reporting during the test.
+func isChanging(object map[string]any, field string) bool {
+	return slices.Contains(changingFields, field) || (object["code"] == "running" && field == "from")
 }
 
 // isText reports whether a field of an object is meant for people.
