@@ -16,7 +16,7 @@ func expiring(at statement.Time) func(*policy.Document) {
 
 // currentVersion keeps record.revise from changing the version.
 func currentVersion(doc *policy.Document) {
-	doc.V = policy.Version
+	doc.V = policyVersion
 	doc.Expires = monday + 30*day
 }
 

@@ -19,6 +19,10 @@ var Difference DifferenceFunc
 
 const office = "10.1.1.7"
 
+// policyVersion is the format of the tests' policies. It also decides the rules version with which their logs start, so
+// it must not follow policy.Version. Tests of newer rules call underRules.
+const policyVersion = 7
+
 // record is a log with the detector that follows it.
 type record struct {
 	*brokertest.Log
@@ -29,7 +33,7 @@ type record struct {
 func newRecord(t *testing.T, edit func(*policy.Document)) *record {
 	d := brokertest.New(t, edit)
 	r := &record{d.NewLog(monday), d, New(Difference)}
-	r.Events[0].(*event.PolicyAdopted).Rules = policy.RulesFor(policy.Version)
+	r.Events[0].(*event.PolicyAdopted).Rules = policy.RulesFor(policyVersion)
 	return r
 }
 
@@ -75,7 +79,7 @@ func (r *record) report(what statement.ReportWhat, mode statement.Mode, items ..
 
 func (r *record) revise(edit func(*policy.Document)) {
 	doc := r.deployment.NextPolicy(edit)
-	doc.V = policy.Version
+	doc.V = policyVersion
 	proof := r.deployment.SignPolicy(doc, "dave")
 	r.deployment.AdoptPolicy(proof)
 	r.Add(&event.PolicyAdopted{Revision: r.deployment.Chain.Ref().Revision, Proof: proof})

@@ -49,7 +49,7 @@ func TestResidueAlertAccusesOnlyWhoMayHaveDoneIt(t *testing.T) {
 }
 
 func expectsChanges(doc *policy.Document) {
-	doc.V = policy.Version
+	doc.V = policyVersion
 	changeRole("root", func(role *policy.Role) { role.ExpectChanges = true })(doc)
 }
 

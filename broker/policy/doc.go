@@ -28,7 +28,8 @@
 //  4. Enforce it: in package broker if hosts can check it from signed bytes, else in broker/fsm. A new refusal needs a
 //     code in broker/refusal/codes.go, which "go test ./broker/refusal -update" then freezes.
 //  5. Add it to the model in broker/brokertest/model, or say in its fields_test.go why the model ignores it.
-//  6. Use it in withEveryField and in policyfile/testdata/good/every_field.yaml. Then run
+//  6. Use it in withEveryField and in policyfile/testdata/good/every_field.yaml. If it restricts requests, add it to a
+//     role that simulate/testdata/sign_in.yaml does not request, such as containers. Then run
 //     "go test ./broker/policy/policyfile -update", which rewrites every_field.json.
 //  7. Describe it in policy.yaml(5).
 //
