@@ -84,3 +84,30 @@ func TestExemptionOfARolesAccountAppliesOnlyIfAcceptedAndOutsideGrants(t *testin
 	h.wantRefusal(sudoAccount("postgres"), shell, "do not apply under a grant")
 	h.wantRefusal(sudoOpen("postgres", "root"), shell, "do not apply under a grant")
 }
+
+func TestSudoFromOnOtherHostsDoesNotCancelAnExemption(t *testing.T) {
+	h := newManualHost(t, variants{"elsewhere": func(r *policy.Role) {
+		r.Hosts.Labels = map[string]string{"tier": "web"}
+		r.SudoFrom = "postgres"
+	}})
+	h.config.Exempt = func() []statement.Account { return []statement.Account{"postgres"} }
+	h.config.Accepts = func(finding.Finding) bool { return true }
+
+	service := h.process(hosttest.PostgresUID, "sudo id")
+	if got, _ := h.ask(sudoAccount("postgres"), service); !got.Allow {
+		t.Errorf("a role for other hosts keeps an exempt service from using sudo: %+v", got)
+	}
+}
+
+// A user with root may restart a service by hand. The service then runs in that user's session.
+func TestExemptAccountThatNoRoleNamesMayUseSudoUnderAGrant(t *testing.T) {
+	h := newManualHost(t, nil)
+	root := h.grant("alice", "root", 600)
+	service := h.process(hosttest.AliceUID, "sudo -u backup id")
+	h.wantSession(sudoOpen("alice", "backup"), service, root)
+	service.RealUID = hosttest.Accounts["backup"]
+
+	if got, _ := h.ask(sudoAccount("backup"), service); !got.Allow {
+		t.Errorf("the exempt account is refused in a grant's session: %+v", got)
+	}
+}

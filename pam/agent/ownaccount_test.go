@@ -251,3 +251,48 @@ func TestOnlyAnAccountThatAnSSOUserLogsInToIsNoted(t *testing.T) {
 		}
 	}
 }
+
+// newHostWithTakenAccount returns a host on which the account was created for a user who holds no grant. Every attempt
+// to make an account fails, and is counted in made.
+func newHostWithTakenAccount(t *testing.T, account statement.Account) (h *manualHost, made *int) {
+	h = newManualHost(t, nil)
+	uid := hosttest.Accounts[account]
+	binding := fmt.Sprintf(`{"account":%q,"owner":{"issuer":"https://corp.test","subject":"another"}}`, account)
+	h.m.WriteFile(h.m.NameService().Getent, directory, 0o755)
+	h.m.WriteFile(h.m.Dir+"/passwd", fmt.Sprintf("%s:x:%d:1::/:/bin/sh\n", account, uid), 0o644)
+	h.m.WriteFile(fmt.Sprint(h.m.Dir, "/", uid), binding, 0o600)
+	made = new(int)
+	h.config.OwnAccounts = makingAccounts{accounts.Files{Bindings: h.m.Dir, Passwd: h.m.Dir + "/passwd"}, made}
+	return h, made
+}
+
+// resolveOrCreate resolves the account of an active grant whose role creates accounts.
+func (h *manualHost) resolveOrCreate(person statement.Person, account statement.Account) error {
+	g := broker.Grant{Person: person, Account: account, OwnAccount: policy.OwnAccountCreate, Until: h.clock.Now().Add(600)}
+	noOthers := func() *otherAccounts { return &otherAccounts{} }
+	_, err := h.resolveOwn(h.t.Context(), h.ledger.Chain(), g, noOthers)
+	return err
+}
+
+func TestListedUserDoesNotTakeTheNameOfAnotherUsersAccount(t *testing.T) {
+	h, made := newHostWithTakenAccount(t, "alice")
+	err := h.resolveOrCreate("alice", "alice")
+	if *made != 0 || err != nil {
+		t.Errorf("got %d attempts to make the account and the error %v, want neither", *made, err)
+	}
+}
+
+// After any error but errAccountTaken, an open grant keeps its account.
+func TestFailureToMakeAnAccountIsARefusalOnlyIfAnotherUserHasIt(t *testing.T) {
+	h, made := newHostWithTakenAccount(t, "zoe")
+	for account, wantRefusal := range map[statement.Account]bool{"zoe": true, "missing": false} {
+		*made = 0
+		err := h.resolveOrCreate("zoe@corp", account)
+		if *made != 1 || err == nil {
+			t.Fatalf("%s: got %d attempts to make the account and the error %v, want one that fails", account, *made, err)
+		}
+		if isRefusal := errors.Is(err, errAccountTaken); isRefusal != wantRefusal {
+			t.Errorf("%s: the error %q is a refusal: %t, want %t", account, err, isRefusal, wantRefusal)
+		}
+	}
+}

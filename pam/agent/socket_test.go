@@ -109,3 +109,19 @@ func TestAnsweredSessionsAreSaved(t *testing.T) {
 		t.Errorf("%v, %v\n%s", files, err, h.m.Log)
 	}
 }
+
+// The PAM module waits for this answer if sudo's command has left processes running.
+func TestCloseIsAnsweredIfTheModuleWaits(t *testing.T) {
+	h := newManualHost(t, nil)
+	ours, module := socketPair(t)
+	conn, err := newConn(ours)
+	h.must(err)
+	h.must(wire.WriteQuestion(module, &wire.Close{Service: "sudo", User: "postgres", RUser: "alice"}))
+
+	_, err = h.answerQuestion(t.Context(), conn, h.mayAskPAM)
+	h.must(err)
+	h.must(conn.Close())
+	if _, err := wire.ReadAnswer(module); err != nil {
+		t.Errorf("the PAM module gets no answer: %v", err)
+	}
+}

@@ -349,3 +349,25 @@ func TestSudoFromASessionOlderThanTheBlockOfItsUsersKeyIsRefused(t *testing.T) {
 	h.block(h.d, "alice")
 	h.wantRefusal(sudoAccount("alice"), old, "started before the block")
 }
+
+func TestFullRootDoesNotRunCommandsAsAnInvalidAccountName(t *testing.T) {
+	h := newManualHost(t, nil)
+	root := h.grant("alice", "root", 600)
+	sudo := h.process(hosttest.AliceUID, "sudo -u #0 id")
+
+	if got := h.wantSession(sudoAccount("alice"), sudo, root); got.RunAs != "root" {
+		t.Errorf("sudo may run as %q without another question, want only root", got.RunAs)
+	}
+	h.wantRefusal(sudoOpen("alice", "#0"), sudo, "running commands as")
+}
+
+func TestSudoRunIsReportedUnderTheGrantForItsAccountBeforeFullRoot(t *testing.T) {
+	h := newManualHost(t, variants{"dba": withRule("postgres", policy.All)})
+	root := h.grant("alice", "root", 600)
+	dba := h.grant("alice", "dba", 900)
+
+	_, run := h.ask(sudoOpen("alice", "postgres"), h.process(hosttest.AliceUID, "sudo --unknown"))
+	if want := []broker.Stem{dba.Stem(), root.Stem()}; !slices.Equal(run.Grants, want) {
+		t.Errorf("the run is reported under %v, want %v", run.Grants, want)
+	}
+}
