@@ -76,6 +76,33 @@ func TestWhichChangesOfUserNeedAGrant(t *testing.T) {
 	})
 }
 
+func TestSudoAsksForAPasswordOnlyIfTheAccountKeepsItsRules(t *testing.T) {
+	const (
+		keeps      = state + "/.keeps-sudoers-"
+		noPassword = "error pim-ssh: no grant; maxtries"
+	)
+	longest := strings.Repeat("a", 255-len(keeps))
+	run(t, sudo, []scenario{
+		{"an account that keeps them", keeps + "alice= auth", "ignored"},
+		{"another caller", keeps + "alice= ruser=postgres auth", noPassword},
+		{"the longest name", keeps + longest + "= ruser=" + longest + " auth", "ignored"},
+		{"a longer name that begins with it", keeps + longest + "= ruser=" + longest + "a auth", noPassword},
+	})
+}
+
+func TestLoginsWaitBrieflyForTheGroupsOfANewGrant(t *testing.T) {
+	const marker = "/run/pim-ssh/joining/alice"
+	writtenAt := func(second string) string { return "written=" + second + ":" + marker + " " }
+	run(t, marker+"=", []scenario{
+		{"until the agent removes its marker", writtenAt("0") + "fail=lstat:11:ENOENT account", "ok; waited 200 ms"},
+		{"until the marker is ten seconds old", writtenAt("-9") + "account", "ok; waited 1000 ms"},
+		{"ten seconds at most after the clock was set back", writtenAt("5") + "account", "ok; waited 10000 ms"},
+		{"not for an old marker", writtenAt("-10") + "account", "ok"},
+		{"not for one far in the future", writtenAt("10") + "account", "ok"},
+		{"not in another service", writtenAt("0") + "service=ftp account", "ok"},
+	})
+}
+
 func TestWhichAccountsOnlyAGrantOpens(t *testing.T) {
 	longest := strings.Repeat("a", 128)
 	known := func(name string) string {
@@ -264,4 +291,27 @@ func TestOurCANeedsAGrantAlsoWithoutMemory(t *testing.T) {
 		scenarios = append(scenarios, scenario{"allocation " + call, "fail=strdup:" + call + " open", "log; exit 1"})
 	}
 	run(t, "/etc/ssh/pim-ssh-ca.pub=type%20"+ca+" keys=publickey%20type%20"+ca, scenarios)
+}
+
+func TestOurCAOpensOnlyLoginsThatNameAGrant(t *testing.T) {
+	const (
+		caFile  = " /etc/ssh/pim-ssh-ca.pub="
+		noGrant = "log refused: the login as alice; exit 1"
+	)
+	ca := sshStrings("ssh-ed25519", strings.Repeat("c", 32))
+	line := keyLine(ca)
+	ours := signedBy(ca, ed25519Certificate, "key")
+	other := sshStrings("ssh-ed25519", "honest")
+	withComment := strings.TrimSuffix(line, "%0A") + "%20a%20comment%0a"
+
+	run(t, caFile+line, []scenario{
+		{"no grant", loginWith(ours), noGrant},
+		{"a grant", "answer=allow" + loginWith(ours+principal), "ask O+keys; ok"},
+		{"another key after it", loginWith(ours, other), noGrant},
+		{"a login without keys", "open", "ok"},
+		{"a host that observes", observing + loginWith(ours), "ask O+keys; ok"},
+		{"a CA with a comment", caFile + withComment + loginWith(ours), noGrant},
+		{"a CA after a damaged line", caFile + "damaged%0a" + line + loginWith(ours), noGrant},
+		{"a CA that is cut off matches nothing", caFile + keyLine(ca[:len(ca)-1]) + loginWith(ours), "ok"},
+	})
 }

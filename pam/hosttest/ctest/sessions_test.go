@@ -78,6 +78,42 @@ func TestOnlySessionsOfAGrantGetItsSocketDirectory(t *testing.T) {
 	})
 }
 
+func TestWhichLoginsGetTheRuntimeDirectory(t *testing.T) {
+	const (
+		set  = "XDG_RUNTIME_DIR=/run/user/61001"
+		role = state + "/alice= "
+	)
+	run(t, inSession+"/run/user/61001/ answer=allow", []scenario{
+		{"a login with a grant's group", member + "open", "ask O; " + set + "; ok"},
+		{"an expected login to a role's account", role + "/run/pim-ssh/logins/alice= open", "ask O; " + set + "; ok"},
+		{"a grant for the user's own account", certificate + "open", "ask O+keys; ok"},
+		{"sudo", sudo + "open", "ask O; ok"},
+		{"a login outside our units", "/proc/self/cgroup=0::/%0a open", "ok"},
+	})
+}
+
+func TestSudoShowsWhatTheAgentSaysAboutRemainingProcesses(t *testing.T) {
+	const (
+		procs   = "/system.slice/" + session + "/cgroup.procs="
+		unified = "/sys/fs/cgroup" + procs
+		legacy  = "/sys/fs/cgroup/systemd" + procs
+		ran     = "ask A; ok; ask B; ok; "
+		shown   = "ask C; 5m left; ok"
+	)
+	run(t, sudo+inSession+"answer=session then=remark", []scenario{
+		{"another process", unified + "7%0a8%0a" + all, ran + shown},
+		{"another process with cgroup version 1", legacy + "7%0a8%0a" + all, ran + shown},
+		{"only sudo", unified + "7%0a" + all, ran + "ok"},
+		{"an empty list", unified + all, ran + "ok"},
+		{"no list in either hierarchy", "account open trace=open close", ran + "open; open; ok"},
+		{"a list that cannot be read", unified + "7%0a8%0a account open fail=read close", ran + "ok"},
+		{"without a standard input", unified + "7%0a account open drop=0 close", ran + "closes 0; ok"},
+		{"a run without a stored answer", "answer=remark close", shown},
+		{"not outside our units", "/proc/self/cgroup=0::/%0a answer=remark close", "ask C; ok"},
+		{"not after a login", "service=sshd user=postgres answer=remark close", "ask C; ok"},
+	})
+}
+
 func TestRecordedLoginsHideTheHomeDirectory(t *testing.T) {
 	const (
 		real, hidden = "PIM_SSH_HOME=/pg; ", "HOME=/proc/pim-ssh-no-home; "

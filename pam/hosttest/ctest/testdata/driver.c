@@ -10,6 +10,8 @@
  *   fail=FUNCTION:N:ERRNO        the Nth call from now fails, or every call if N is 0; trace=FUNCTION notes its calls
  *   hold=FD:PATH[:NAME]          open a file as FD, which /proc shows as NAME; drop=FD closes FD
  *   socket=FD                    make FD a connected socket; other_device puts all open files on another device
+ *   devices                      every open file looks like a device
+ *   written=SECONDS:PATH         set a file's time; the simulated clock starts at 0
  *   where=FD                     note the file that FD leads to; exists=PATH notes whether PATH exists
  *   fork                         end PAM in a child, as sudo does before it runs the command
  *
@@ -112,6 +114,14 @@ static void hold_socket(int fd)
 	held[fd] = held[ends[0]] = held[ends[1]] = true;
 }
 
+static void set_file_time(char *spec)
+{
+	struct timespec when = { atoi(strsep(&spec, ":")), 0 };
+
+	if (utimensat(AT_FDCWD, spec, (struct timespec[]){ when, when }, 0) != 0)
+		note("cannot set the time of %s", spec);
+}
+
 static void note_file_of(int fd)
 {
 	const char *paths[] = { "/log", "/recorded", "/dev/null" }, *found = "another file";
@@ -169,6 +179,8 @@ static void follow(char *word)
 		hold(value);
 	else if ((value = value_of(word, "socket")))
 		hold_socket(atoi(value));
+	else if ((value = value_of(word, "written")))
+		set_file_time(value);
 	else if ((value = value_of(word, "drop")))
 		close(atoi(value));
 	else if ((value = value_of(word, "where")))

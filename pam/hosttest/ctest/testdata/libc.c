@@ -122,6 +122,8 @@ int __wrap_fstat(int fd, struct stat *st)
 	int result = __real_fstat(fd, st);
 
 	st->st_dev += in_product && setting("other_device");
+	if (in_product && setting("devices"))
+		st->st_mode = S_IFCHR | 0600;
 	return fails("fstat") ? -1 : result;
 }
 
@@ -176,6 +178,17 @@ int __wrap_clock_gettime(clockid_t clock, struct timespec *t)
 {
 	*t = (struct timespec){ now_ms / 1000, now_ms % 1000 * 1000000 };
 	return fails("clock_gettime") ? -1 : 0;
+}
+
+time_t __wrap_time(time_t *unused)
+{
+	return now_ms / 1000;
+}
+
+int __wrap_usleep(useconds_t pause)
+{
+	now_ms += pause / 1000;
+	return fails("usleep") ? -1 : 0;
 }
 
 /* ---- the agent ---- */

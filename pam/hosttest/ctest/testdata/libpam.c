@@ -23,7 +23,7 @@ int pam_putenv(pam_handle_t *pamh, const char *line)
 {
 	if (fails("pam_putenv"))
 		return PAM_BUF_ERR;
-	if (strstr(line, "HOME=") || strstr(line, "TMUX"))
+	if (strstr(line, "HOME=") || strstr(line, "TMUX") || strstr(line, "XDG"))
 		note("%s", line);
 	return PAM_SUCCESS;
 }
