@@ -97,3 +97,20 @@ func FuzzTokenBatch(f *testing.F) {
 		}
 	})
 }
+
+// Every invalid token would otherwise have the same leaf, the hash of an empty payload.
+func TestAnInvalidTokenIsNotSignedInABatch(t *testing.T) {
+	for invalid := range 2 {
+		tokens := []statement.HostToken{token(), token()}
+		tokens[invalid].Name = ""
+		if _, err := statement.BatchTokens(tokens); err == nil {
+			t.Errorf("token %d has no name, but the batch has a root", invalid)
+		}
+	}
+
+	tokens, _ := signBatch(t, 2, "host-token-batch")
+	tokens[0].Name = ""
+	if _, _, err := statement.SignedBytes(tokens[0], nil); err == nil {
+		t.Error("a token without a name has bytes to sign")
+	}
+}

@@ -95,3 +95,85 @@ func TestAnEnrolmentOfOver8MiBOpens(t *testing.T) {
 	writeAgentFile(t, s, d.HostToken("db1", nil), EnrolmentFile)
 	must(t, loadAgentDir(t, s).PolicyError)
 }
+
+func TestPutPolicyReportsEachFileThatItCannotWrite(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s := newEnrolled(t, d, io.Discard)
+	newest := withOperators(t, d, "dave", "gwen")
+	for _, name := range []string{PolicyDir + "/" + PolicyName(2), HistoryFiles[0], HistoryFiles[1]} {
+		repair := occupy(t, s.Path(name))
+		if s.PutPolicy(newest) == nil {
+			t.Errorf("%s cannot be written, but there is no error", name)
+		}
+		repair()
+	}
+}
+
+func TestLoadNeitherRewritesAnIntactHistoryNorReadsItsRevisionsAgain(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s := newEnrolled(t, d, io.Discard)
+	must(t, s.PutPolicy(withOperators(t, d, "dave", "gwen")))
+	writeAgentFile(t, s, []byte("x"), PolicyDir, PolicyName(2))
+	before, err := os.Stat(s.Path(HistoryFiles[0]))
+	must(t, err)
+
+	must(t, loadAgentDir(t, s).PolicyError)
+	after, err := os.Stat(s.Path(HistoryFiles[0]))
+	must(t, err)
+	if !os.SameFile(before, after) {
+		t.Error("the history was written again")
+	}
+	if countSetAside(t, s) != 0 {
+		t.Error("the file of a revision that the history contains was read")
+	}
+}
+
+func TestNoRevisionIsLostUnlessAnIntactFileNamesANewerOne(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s := newEnrolled(t, d, io.Discard)
+	if s.HasLostRevisions(d.Chain) {
+		t.Error("a host that is up to date has lost revisions")
+	}
+
+	newer := withOperators(t, d, "dave", "gwen").Ref()
+	writeAgentFile(t, s, append(encode(t, newer), 'x'), NewestPolicyFile)
+	if s.HasLostRevisions(d.Chain) {
+		t.Error("the revision number in a damaged file was used")
+	}
+}
+
+// Releases before 0.5.0 know only this form.
+func TestAShortHistoryIsSavedInsideTheEnrolment(t *testing.T) {
+	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
+	data, err := s.Read(EnrolmentFile)
+	must(t, err)
+	if _, err := checkTokenFile(data); err != nil {
+		t.Errorf("the enrolment is not a complete token file: %v", err)
+	}
+}
+
+func TestAnEnrolmentIsKeptIfTheNextOnesHistoryCannotBeSaved(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s := newEnrolled(t, d, io.Discard)
+	next, err := s.LoadEnrolment()
+	must(t, err)
+	d.GrowHistory()
+	next.Chain = d.Chain
+
+	occupy(t, s.Path(enrolledHistory))
+	if s.putEnrolment(next) == nil {
+		t.Error("the history cannot be written, but there is no error")
+	}
+	if _, err := s.LoadEnrolment(); err != nil {
+		t.Errorf("the earlier enrolment is lost: %v", err)
+	}
+}
+
+func TestAHistoryMayBeLargerThanOtherFiles(t *testing.T) {
+	s := openAgentDir(t, t.TempDir())
+	must(t, s.Put(nil, HistoryFiles[0]))
+	must(t, os.Truncate(s.Path(HistoryFiles[0]), maxFile+1))
+	if _, err := s.Read(HistoryFiles[0]); err != nil {
+		t.Errorf("a large history cannot be read: %v", err)
+	}
+}
