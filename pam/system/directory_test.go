@@ -88,3 +88,10 @@ func TestDirectoryRemembersOnlyAnswersAndOnlySoMany(t *testing.T) {
 		t.Error("the hang is not reported")
 	}
 }
+
+// The agent creates an account only after ErrNoAccount.
+func TestAnUnknownAccountIsNotAFailureOfTheNameService(t *testing.T) {
+	if _, err := askLibc("pim-ssh-no-such-account"); !errors.Is(err, ErrNoAccount) {
+		t.Errorf("got the error %v, want %v", err, ErrNoAccount)
+	}
+}
