@@ -91,7 +91,7 @@ func (h *History) readBatch() (n int, err error) {
 		if h.derived.First < first {
 			h.derived.forget(first)
 		}
-		if !h.derived.Index.HasRestores {
+		if !h.derived.Index.ListsRestores {
 			err = h.addOldRestores()
 			n = batchSize // there is more to read
 			return nil

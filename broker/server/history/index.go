@@ -22,7 +22,7 @@ type index struct {
 	Policies indexes // PolicyAdopted events
 	Keys     indexes // changes to identity providers' keys, and restores from backup (EpochBegun)
 
-	HasRestores bool // false if Keys may lack restores, because an older release saved the index; see addOldRestores
+	ListsRestores bool // false if Keys may lack restores, because an older release saved the index; see addOldRestores
 
 	numbers map[string]int // maps an ID to the position of its newest thread in Threads
 }
@@ -85,7 +85,7 @@ func (s labelSet) with(labels map[string]string) labelSet {
 func newIndex() *index {
 	return &index{People: map[statement.Person]*postings{}, Roles: map[statement.RoleName]*postings{},
 		Hosts: map[statement.HostName]*host{}, ByLabels: map[string]*labelled{},
-		Pools: map[statement.PoolName]labelSet{}, HasRestores: true, numbers: map[string]int{}}
+		Pools: map[statement.PoolName]labelSet{}, ListsRestores: true, numbers: map[string]int{}}
 }
 
 // resume rebuilds x.numbers, the map that finds a request or break-glass session by its ID. That is necessary after

@@ -28,7 +28,7 @@ func (h *History) addOldRestores() error {
 
 	end := h.derived.Detector.Events
 	if h.searched >= end {
-		x.HasRestores = true
+		x.ListsRestores = true
 		return nil
 	}
 	leaves, _, err := h.log.Events(h.searched, int(min(batchSize, end-h.searched)))

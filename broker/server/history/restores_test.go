@@ -26,7 +26,7 @@ func TestRestoresAreAddedToAnIndexThatLacksThem(t *testing.T) {
 
 	// Save the index as 0.4.0 did.
 	h.derived.Index.Keys = indexes{}
-	h.derived.Index.HasRestores = false
+	h.derived.Index.ListsRestores = false
 	must(t, h.save(h.File))
 	restore()
 
