@@ -31,3 +31,20 @@ func TestVerifyAheadKeepsTheOrderAndVerifiesOnlyWhatIsNeeded(t *testing.T) {
 		t.Errorf("got %d events, want the same %d in their order", len(got), len(events))
 	}
 }
+
+func TestVerifyAheadStopsReadingSoonAfterItsCaller(t *testing.T) {
+	const total = 10_000
+	read := 0
+	events := func(yield func(event.Event) bool) {
+		for read < total && yield(&event.GrantLapsed{}) {
+			read++
+		}
+	}
+
+	for range event.VerifyAhead(events, func(event.Event) bool { return true }) {
+		break
+	}
+	if read > 100 {
+		t.Errorf("the caller took one event, but %d of %d were read", read, total)
+	}
+}
