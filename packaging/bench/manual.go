@@ -11,6 +11,8 @@ import (
 var (
 	// generatedPart is the part of the manual that comes from the saved results.
 	generatedPart = regexp.MustCompile(`(?m)^Measured on .*\n\n(\|.*\n)+`)
+	// commitOfRun matches the commit in a run's description. Only kept.json names it.
+	commitOfRun = regexp.MustCompile(`, commit [^,]+`)
 	// unit matches the unit in a metric's name, such as "ms" in "p50-ms".
 	unit = regexp.MustCompile(`\b((events-)?per-s|ms|s|KB|MB|bytes|cores)\b`)
 )
@@ -30,7 +32,8 @@ func updateManual(path string, kept results) error {
 
 func manualTable(rows []row, kept results) string {
 	var table strings.Builder
-	fmt.Fprintf(&table, "Measured on %s.\n\n| Figure | Value | Baseline | Benchmark |\n|---|---|---|---|\n", kept.Run)
+	run := commitOfRun.ReplaceAllString(kept.Run, "")
+	fmt.Fprintf(&table, "Measured on %s.\n\n| Figure | Value | Baseline | Benchmark |\n|---|---|---|---|\n", run)
 	for _, r := range rows {
 		if !r.inManual {
 			continue
