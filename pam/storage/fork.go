@@ -2,7 +2,10 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"strconv"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -23,8 +26,7 @@ func (s *AgentDir) PutFork(fork *policy.Fork) error {
 	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
 }
 
-// CheckForks returns an error if the policy has a fork that root has not resolved. A fork is two signed revisions with
-// the same number. It verifies each conflicting revision that PutFork saved, and ignores any that is invalid.
+// CheckForks returns an error if the policy has a fork that root has not resolved.
 func (s *AgentDir) CheckForks(chain policy.Chain) error {
 	names, err := s.List(forkDir)
 	if err != nil {
@@ -33,18 +35,35 @@ func (s *AgentDir) CheckForks(chain policy.Chain) error {
 
 	var forks []error
 	for _, name := range names {
-		proof, _ := s.ReadProof(forkDir, name) // if the read fails, Parse fails too, and the file is skipped
-		other, err := policy.Parse(proof.Payload)
-		if err != nil || s.IsConfirmed(chain, other.Revision) {
-			continue
+		revision, _ := strconv.ParseUint(strings.TrimSuffix(name, ".json"), 10, 64)
+		if name != PolicyName(revision) {
+			continue // PutFork did not write this file
 		}
-		// Check the evidence against the policy only up to the forked revision, so that no later revision can make the
-		// fork go away.
-		if _, err := chain.Until(other.Revision).AdvanceOnHost(proof); errors.Is(err, policy.ErrFork) {
-			forks = append(forks, err)
+		if !s.IsConfirmed(chain, revision) {
+			forks = append(forks, s.checkFork(chain, revision))
 		}
 	}
 	return errors.Join(forks...)
+}
+
+// checkFork returns an error if the saved evidence conflicts with the given revision of chain. Evidence that is damaged
+// counts as a conflict, because it was verified when it was saved, and a disk error must not resolve a fork.
+func (s *AgentDir) checkFork(chain policy.Chain, revision uint64) error {
+	name := PolicyName(revision)
+	proof, err := s.ReadProof(forkDir, name)
+	if err == nil {
+		_, err = statement.OpenPayload(statement.KindPolicy, proof)
+	}
+	if err != nil {
+		return fmt.Errorf("%w, and the evidence in %s cannot be read: %w", policy.ErrFork, s.Path(forkDir, name), err)
+	}
+
+	// Check the evidence against the policy only up to the forked revision, so that no later revision can make the
+	// fork go away.
+	if _, err := chain.Until(revision).AdvanceOnHost(proof); errors.Is(err, policy.ErrFork) {
+		return err
+	}
+	return nil
 }
 
 // IsConfirmed reports whether root has confirmed, with pim-hostd resolve-fork, that chain is genuine up to the given

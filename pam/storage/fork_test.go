@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"os"
@@ -90,6 +91,44 @@ func TestADamagedConfirmationResolvesNoFork(t *testing.T) {
 	s, d, _ := newForked(t)
 	writeAgentFile(t, s, append(encode(t, d.Chain.Ref()), 'x'), keptBranchFile)
 	wantForked(t, s, "with a damaged confirmation", true)
+}
+
+func TestDamagedEvidenceResolvesNoFork(t *testing.T) {
+	name := PolicyName(2)
+	for damage, apply := range map[string]func(*testing.T, *AgentDir, statement.Proof){
+		"truncated": func(t *testing.T, s *AgentDir, _ statement.Proof) {
+			writeAgentFile(t, s, []byte("{"), forkDir, name)
+		},
+		"unreadable": func(t *testing.T, s *AgentDir, _ statement.Proof) {
+			must(t, os.Remove(s.Path(forkDir, name)))
+			must(t, os.Mkdir(s.Path(forkDir, name), 0o700))
+		},
+		"altered": func(t *testing.T, s *AgentDir, evidence statement.Proof) {
+			evidence.Payload = bytes.ReplaceAll(evidence.Payload, []byte("bob"), []byte("bot"))
+			writeAgentFile(t, s, encode(t, evidence), forkDir, name)
+		},
+	} {
+		t.Run(damage, func(t *testing.T) {
+			s, d, rival := newForked(t)
+			apply(t, s, rival.Proof(2))
+			wantForked(t, s, "with damaged evidence", true)
+
+			if _, err := s.KeepBranch(d.Chain.Deployment()); broker.KindOf(err) != broker.Conflict {
+				t.Errorf("naming a revision before the fork gives %v, want a conflict", err)
+			}
+			keepBranch(t, s, d.Chain.Ref())
+			wantForked(t, s, "after root named the branch", false)
+			wantList(t, s, forkDir)
+		})
+	}
+}
+
+func TestAStrayFileIsNoEvidenceOfAFork(t *testing.T) {
+	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
+	for _, name := range []string{"notes.txt", "1.json", PolicyName(1) + "~"} {
+		writeAgentFile(t, s, []byte("{"), forkDir, name)
+	}
+	wantForked(t, s, "with files that the agent did not write", false)
 }
 
 func TestKeepBranchReportsWhyItFailed(t *testing.T) {

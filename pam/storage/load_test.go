@@ -227,11 +227,10 @@ func TestAForkStopsGrantingForGood(t *testing.T) {
 	}
 }
 
-func TestInvalidForkEvidenceIsIgnored(t *testing.T) {
+func TestAnotherDeploymentsPolicyIsNoEvidenceOfAFork(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	foreign := brokertest.New(t, nil)
 	writeAgentFile(t, s, encode(t, foreign.Chain.Proofs()[0]), forkDir, PolicyName(1))
-	writeAgentFile(t, s, []byte("{"), forkDir, PolicyName(2))
 	if c := loadAgentDir(t, s); c.PolicyError != nil {
 		t.Error(c.PolicyError)
 	}
