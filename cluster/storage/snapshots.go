@@ -80,6 +80,20 @@ func preflightSnapshots(dir string, events uint64) error {
 	return nil
 }
 
+// SnapshotSize returns the size in bytes of the newest snapshot in a broker's data directory. It returns 0 if there is
+// none or it cannot be found, and leaves it to Preflight to report damage.
+func SnapshotSize(dir string) int64 {
+	names, _ := snapshotNames(filepath.Join(dir, SnapshotsDir))
+	if len(names) == 0 {
+		return 0
+	}
+	info, err := os.Stat(filepath.Join(dir, SnapshotsDir, names[len(names)-1], snapshotState))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
 // snapshotNames returns the names of the complete raft snapshots in dir, oldest first. A name has the form
 // TERM-INDEX-MILLISECONDS.
 func snapshotNames(dir string) ([]string, error) {

@@ -9,12 +9,18 @@ import (
 	"os/exec"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cmd/internal/program"
 )
 
-// preflightTimeout is how long reading the disk may take before it counts as hanging.
-const preflightTimeout = time.Minute
+// preflightTimeout returns how long the check of the data in dir may take before it counts as hanging. It allows a
+// second for each megabyte of the snapshot, because decoding a large one takes minutes on a busy machine.
+func preflightTimeout(dir string) time.Duration {
+	megabytes := storage.SnapshotSize(dir) >> 20
+	return time.Minute + time.Duration(megabytes)*time.Second
+}
 
 // preflightCommand checks the broker's data. "pim-brokerd run" starts it in a child process.
 func preflightCommand(flags *flag.FlagSet) program.Action {
@@ -34,7 +40,12 @@ func preflight(ctx context.Context, dir string) (isIntact bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return checkReader(ctx, preflightTimeout, self, "preflight", "--dir", dir)
+
+	// Ask systemd to wait for the check, and as long again for raft to load the same snapshot. If this message is lost,
+	// the unit's own limit applies.
+	timeout := preflightTimeout(dir)
+	_, _ = daemon.SdNotify(false, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", 2*timeout.Microseconds()))
+	return checkReader(ctx, timeout, self, "preflight", "--dir", dir)
 }
 
 // checkReader runs the child process that checks the data. It returns an error if the child crashes or times out.

@@ -2,7 +2,9 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -36,6 +38,45 @@ func TestPreflightThatDiesMeansADamagedDisk(t *testing.T) {
 				t.Errorf("got %v, want %q", err, try.says)
 			}
 		})
+	}
+}
+
+func TestALargeSnapshotGetsMoreTimeToLoad(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t)
+	p.start()
+	p.kill()
+
+	// Only the size of the newest snapshot matters here. The files are sparse, and the broker exits after its check.
+	for name, size := range map[string]int64{"9-99-1": 1 << 20, "9-100-2": 300 << 20} {
+		dir := filepath.Join(p.dir, "broker", storage.SnapshotsDir, name)
+		state := filepath.Join(dir, "state.bin")
+		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(state, nil, 0o600), os.Truncate(state, size)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	socket := fmt.Sprint("@pim-notify-", rand.Uint64())
+	systemd, err := net.ListenPacket("unixgram", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer systemd.Close()
+	cmd := brokerd(t.Context(), "dev", "--dir", p.dir)
+	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+socket)
+	output, _ := cmd.CombinedOutput()
+
+	if err := systemd.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
+		t.Fatal(err)
+	}
+	message := make([]byte, 100)
+	n, _, err := systemd.ReadFrom(message)
+	if err != nil {
+		t.Fatalf("systemd got no message: %v\n%s", err, output)
+	}
+	want := fmt.Sprint("EXTEND_TIMEOUT_USEC=", (12 * time.Minute).Microseconds())
+	if got := string(message[:n]); got != want {
+		t.Errorf("systemd got %q, want %q", got, want)
 	}
 }
 
