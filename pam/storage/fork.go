@@ -39,7 +39,8 @@ func (s *AgentDir) CheckForks(chain policy.Chain) error {
 		if name != PolicyName(revision) {
 			continue // PutFork did not write this file
 		}
-		if !s.IsConfirmed(chain, revision) {
+		// Root cannot confirm a revision that the host lacks. If the host has lost that revision, CheckNewest stops it.
+		if revision <= chain.Ref().Revision && !s.IsConfirmed(chain, revision) {
 			forks = append(forks, s.checkFork(chain, revision))
 		}
 	}
@@ -55,11 +56,12 @@ func (s *AgentDir) checkFork(chain policy.Chain, revision uint64) error {
 		_, err = statement.OpenPayload(statement.KindPolicy, proof)
 	}
 	if err != nil {
-		return fmt.Errorf("%w, and the evidence in %s cannot be read: %w", policy.ErrFork, s.Path(forkDir, name), err)
+		return fmt.Errorf("the policy has forked at revision %d: %w; the evidence in %s is damaged or unreadable: %w",
+			revision, policy.ErrFork, s.Path(forkDir, name), err)
 	}
 
 	// Check the evidence against the policy only up to the forked revision, so that no later revision can make the
-	// fork go away.
+	// fork go away. An intact file that proves no fork, such as another deployment's policy, is ignored.
 	if _, err := chain.Until(revision).AdvanceOnHost(proof); errors.Is(err, policy.ErrFork) {
 		return err
 	}

@@ -125,7 +125,7 @@ func TestDamagedEvidenceResolvesNoFork(t *testing.T) {
 
 func TestAStrayFileIsNoEvidenceOfAFork(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
-	for _, name := range []string{"notes.txt", "1.json", PolicyName(1) + "~"} {
+	for _, name := range []string{"notes.txt", "1.json", "20270102.json", PolicyName(1) + "~"} {
 		writeAgentFile(t, s, []byte("{"), forkDir, name)
 	}
 	wantForked(t, s, "with files that the agent did not write", false)
