@@ -59,11 +59,13 @@ func checkReader(ctx context.Context, patience time.Duration, name string, args 
 	case ctx.Err() != nil:
 		return false, ctx.Err()
 	case limited.Err() != nil:
-		return false, fmt.Errorf("the disk check did not finish within %s: %w", patience, storage.ErrDamaged)
+		return false, fmt.Errorf("the disk check did not finish within %s; if the machine was overloaded, start the "+
+			"broker again; otherwise %w", patience, storage.ErrDamaged)
 	case err == nil || (errors.As(err, &ended) && ended.ExitCode() == 1):
 		return err == nil, nil
 	case ended != nil:
-		return false, fmt.Errorf("the disk check crashed (%s): %w", ended, storage.ErrDamaged)
+		return false, fmt.Errorf("the disk check crashed (%s); if the machine ran out of memory, free some and start "+
+			"the broker again; otherwise %w", ended, storage.ErrDamaged)
 	default:
 		return false, fmt.Errorf("cannot run the disk check: %w", err)
 	}
