@@ -37,7 +37,7 @@ func Command(env *cli.Env) *cobra.Command {
 		Long: "Prints a command for the new user to run, and waits for the key that it sends. It then edits\n" +
 			"policy.yaml, shows the change and asks you to sign it. You must be a steward.\n\n" +
 			"Its join code is a secret: whoever uses it first is added. It expires after 24 hours.\n" +
-			"If you interrupt this command, run it again to continue with the same join code.\n\n" +
+			"To continue with the same join code, run this command again without --new-code or --new-computer.\n\n" +
 			"For a user who is already in the policy, it only adds the rights that you name, or the key of a\n" +
 			"new computer with --new-computer or --lost. With --keys, no invitation is needed.",
 		Example: "  pim-ssh user add bob\n" +
