@@ -195,11 +195,7 @@ func (s *Selection) checkHosts() (found []verdict.Reason, _ error) {
 		}
 	}
 
-	if err := s.readReports(all, end, false); err != nil {
-		return found, err
-	}
-	unrooted := slices.DeleteFunc(slices.Clone(all), func(m *machine) bool { return !m.isUnrooted })
-	if err := s.readReports(unrooted, end, true); err != nil {
+	if err := s.readReports(all, end); err != nil {
 		return found, err
 	}
 

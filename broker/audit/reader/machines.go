@@ -111,12 +111,10 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 // maxSilence is the longest that a healthy host goes without sending a report. Even an idle host reports once a day.
 const maxSilence = 2 * statement.Day
 
-// readReports scans the log for the machines' reports, and passes each to machine.see. The machines must be sorted by
-// name.
-//
-// The scan starts a few days before the queried period. If isLast is set, it starts at the oldest event instead. In
-// either case it skips archived events from before the period, to avoid opening the archive for them.
-func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool) error {
+// readReports reads the machines' reports around the queried period, and reads further back for the machines that need
+// it. The machines must be sorted by name.
+func (s *Selection) readReports(all []*machine, end statement.Time) error {
+	// Skip archived events from before the period, to avoid opening the archive for them.
 	var earliest statement.Time
 	if first := s.log.First(); first > 0 && first < s.auditLog.Head.Size && len(all) > 0 {
 		e, err := s.event(first)
@@ -125,7 +123,28 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 		}
 		earliest = min(s.Since, e.Head().At+1)
 	}
+	if err := s.scanReports(all, earliest, end, false); err != nil {
+		return err
+	}
 
+	// A machine that has left sends nothing more, so its last report is needed even if it is among the skipped events.
+	var departed []*machine
+	for _, m := range all {
+		if m.Until != broker.Never && m.last.Sequence == 0 && m.enrolled < earliest {
+			departed = append(departed, m)
+		}
+	}
+	if err := s.logs.tolerateArchive(s.scanReports(departed, 0, end, false)); err != nil {
+		return err
+	}
+
+	unrooted := slices.DeleteFunc(slices.Clone(all), func(m *machine) bool { return !m.isUnrooted })
+	return s.scanReports(unrooted, earliest, end, true)
+}
+
+// scanReports passes each of the machines' reports to machine.see. It starts a few days before the queried period, but
+// not before earliest. If isLast is set, it always starts at earliest.
+func (s *Selection) scanReports(all []*machine, earliest, end statement.Time, isLast bool) error {
 	var scans []*hostScan
 	for len(all) > 0 {
 		p := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}

@@ -47,6 +47,33 @@ func TestARemovedHostClosesAPeriodWithItsLastTally(t *testing.T) {
 	}
 }
 
+func TestTheLastReportOfARemovedHostIsFoundAmongArchivedEvents(t *testing.T) {
+	for unsent, want := range []string{"", "host-silent db2"} {
+		h := newSignedHistory(t, 1, 2)
+		h.pass(1)
+		h.report("db2", 0, readinessReport(""))
+		h.Now += hour
+		h.report("db1", 0, readinessReport(""))
+		firstKept := uint64(len(h.Events) - 1)
+
+		since := h.Now
+		h.Now += hour
+		tally := hoststate.Tally{At: h.Now, Last: h.sequence["db2"] + uint64(unsent)}
+		h.retire(new(must(tally.Sign(h.hostKeys["db2"]))))
+		h.pass(3, "db2")
+
+		// These logs can still read their dropped events, as they can when the archive is available.
+		logs := h.serveAll(t, h.Events)
+		for i := range logs {
+			logs[i].dropped.Size = firstKept
+		}
+		got := must(h.answer(t, Selection{Question: summary.Question{Since: since, Host: "db2"}, NoIndex: true}, logs))
+		if reasonsOf(got.Verdict) != want {
+			t.Errorf("with %d unsent reports, the verdict is %+v; want the reasons %q", unsent, got.Verdict, want)
+		}
+	}
+}
+
 func TestARemovedHostIsReadPastAReportThatAWrongClockDated(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.pass(1)
