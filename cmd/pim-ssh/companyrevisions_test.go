@@ -20,9 +20,14 @@ var revisionHash = regexp.MustCompile(`(?m)^  hash +(\w+)`)
 // revise runs a command that proposes a revision, and sees that revision through. The next step may happen while it
 // waits for the second signature or for its delay.
 func (c *company) revise(by *computer, format string, args ...any) outcome {
+	line := fmt.Sprintf(format, args...)
+	return c.reviseWithRetry(by, line, func() outcome { return by.do("%s", line) })
+}
+
+// reviseWithRetry is like revise, and calls retry to propose the revision again if another step got in its way.
+func (c *company) reviseWithRetry(by *computer, line string, retry func() outcome) outcome {
 	c.busy[thePolicy] = true
 	defer delete(c.busy, thePolicy)
-	line := fmt.Sprintf(format, args...)
 	proposed, push := c.propose(by, line)
 	if c.bringIntoForce(by, proposed) {
 		push()
@@ -31,7 +36,7 @@ func (c *company) revise(by *computer, format string, args ...any) outcome {
 	c.reach("a revision must be proposed again")
 	c.pause(stepYields)
 	c.alone(func() {
-		proposed = by.do("%s", line)
+		proposed = retry()
 		if !c.bringIntoForce(by, proposed) {
 			c.fail("a revision fails twice", proposed)
 		}

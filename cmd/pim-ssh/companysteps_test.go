@@ -63,9 +63,32 @@ func (c *company) renew() { c.revise(c.otherSteward(""), "policy renew") }
 
 // invite gets the key of someone's new computer into the policy.
 func (c *company) invite(by *computer, name, flags string) {
-	code := joinCode.FindString(by.do("user add %s %s --no-wait", name, flags).stdout)
+	line := "user add " + name + " " + flags
+	invited := by.do("%s --no-wait", line)
 	pc := c.newComputer(name)
-	var login *process
+	login := pc.acceptInvitation(invited)
+
+	c.reviseWithRetry(by, line, func() outcome {
+		repeated := by.do("%s --no-wait", line)
+		if !strings.Contains(repeated.stderr, "cancelled the join code") {
+			return repeated
+		}
+
+		// The removal of a user discards a revision that waits for its delay, and the key in it needs a new invitation.
+		c.reach("an invitation must be sent again")
+		if cancelled := login.wait(); cancelled.code == 0 {
+			c.fail("a cancelled invitation works", cancelled)
+		}
+		login = pc.acceptInvitation(repeated)
+		return by.do("%s", line)
+	})
+	login.succeed()
+}
+
+// acceptInvitation starts the login command that user add has printed. It then waits for the steward.
+func (pc *computer) acceptInvitation(invited outcome) (login *process) {
+	c := pc.c
+	code := joinCode.FindString(invited.stdout)
 	c.await("the broker in a join code stays unavailable", func() error {
 		login = pc.start("login " + code)
 		if login.printed(regexp.MustCompile("invited you")) != "" {
@@ -77,8 +100,7 @@ func (c *company) invite(by *computer, name, flags string) {
 		}
 		return refused.err()
 	})
-	c.revise(by, "user add %s %s", name, flags)
-	login.succeed()
+	return login
 }
 
 func (c *company) joiner() {
