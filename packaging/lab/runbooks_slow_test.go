@@ -153,7 +153,12 @@ func (r *runbooks) cancelGrants(t *testing.T, users ...string) {
 func (r *runbooks) lastReport(t *testing.T) {
 	r.cancelGrants(t, "alice")
 	r.awaitReport(t, r.wasLost)
-	if !slices.ContainsFunc(r.reportGaps(t), func(gap verdict.Reason) bool { return gap.Code == "reports-missing" }) {
+
+	gaps := r.reportGaps(t)
+	if !slices.ContainsFunc(gaps, func(gap verdict.Reason) bool { return gap.Code == "restored" }) {
+		t.Error("the report does not show the restore")
+	}
+	if !slices.ContainsFunc(gaps, func(gap verdict.Reason) bool { return gap.Code == "reports-missing" }) {
 		t.Error("the report does not show that the restore lost reports")
 	}
 }
@@ -161,7 +166,7 @@ func (r *runbooks) lastReport(t *testing.T) {
 // wasLost reports whether a gap is in the time that the restore lost.
 func (r *runbooks) wasLost(gap verdict.Reason) bool {
 	switch gap.Code {
-	case "reports-missing":
+	case "restored", "reports-missing":
 		return r.backedUp <= gap.Until && gap.Until <= r.restored
 	case "grant-missing":
 		return r.backedUp <= gap.From && gap.From <= r.restored
