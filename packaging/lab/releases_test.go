@@ -217,7 +217,10 @@ func (s *twoReleases) manyRuns(t *testing.T) {
 func (s *twoReleases) upgrade(t *testing.T) {
 	next := read(t, newer(t, packages(t)["pim-ssh-host"]))
 	service := s.root(t, "web1", "systemctl start postgresql; systemctl show -P MainPID postgresql")
+	// systemctl returns before the service has executed its program, which must be the old one.
+	s.awaitSuccess(t, "web1", "root", "grep -qx sleep /proc/"+strings.TrimSpace(service)+"/comm")
 	s.root(t, "web1", "cp /usr/bin/sleep /usr/bin/sleep.new; mv /usr/bin/sleep.new /usr/bin/sleep")
+
 	for _, host := range bothHosts {
 		s.Put(t, host, "/tmp/next.deb", 0o644, next)
 		s.ssh(t, "alice", "root@"+host, "DEBIAN_FRONTEND=noninteractive apt-get install -y /tmp/next.deb").Want(t, 0)
