@@ -2,6 +2,7 @@ package reader
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"pim-ssh/broker"
@@ -127,14 +128,20 @@ func (s *Selection) readReports(all []*machine, end statement.Time) error {
 		return err
 	}
 
-	// A machine that has left sends nothing more, so its last report is needed even if it is among the skipped events.
+	// A machine that was removed or dropped from its pool sends nothing more, so look for its last report in the skipped
+	// days too.
 	var departed []*machine
 	for _, m := range all {
 		if m.Until != broker.Never && m.last.Sequence == 0 && m.enrolled < earliest {
 			departed = append(departed, m)
 		}
 	}
-	if err := s.logs.tolerateArchive(s.scanReports(departed, 0, end, false)); err != nil {
+	if err := s.scanReports(departed, 0, end, false); errors.Is(err, ErrNeedsArchive) {
+		// A partial scan may have missed the last report. Discard it, so that checkTail reports these machines as silent.
+		for _, m := range departed {
+			m.progress = progress{}
+		}
+	} else if err != nil {
 		return err
 	}
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
@@ -71,6 +73,39 @@ func TestTheLastReportOfARemovedHostIsFoundAmongArchivedEvents(t *testing.T) {
 		if reasonsOf(got.Verdict) != want {
 			t.Errorf("with %d unsent reports, the verdict is %+v; want the reasons %q", unsent, got.Verdict, want)
 		}
+	}
+}
+
+// A reason about the whole log would also count against users who never had access to the removed host.
+func TestWithoutTheArchiveARemovedHostCastsNoDoubtOnTheWholeLog(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.pass(1)
+	for range 3 * audit.Width {
+		h.report("db1", 0, readinessReport(""))
+	}
+	h.Now += hour
+
+	triedArchive := false
+	log := h.serve(t, brokerNames[0], h.Events)
+	read := log.Source
+	log.dropped.Size = 2 * audit.Width
+	log.Source = func(path string) ([]byte, error) {
+		if path == tiles.BundlePath(0, audit.Width) {
+			triedArchive = true
+			return nil, broker.Refusef(broker.Invalid, "", "%w", ErrNeedsArchive)
+		}
+		return read(path)
+	}
+	s := h.selection(t, Selection{Question: summary.Question{Since: h.Now}, NoIndex: true}, []Log{log})
+	known := len(s.logs.reasons)
+
+	removed := &machine{name: "db2"}
+	removed.Until = h.Now
+	if err := s.readReports([]*machine{removed}, h.Now); err != nil || !triedArchive {
+		t.Fatalf("tried the archive: %t; error: %v", triedArchive, err)
+	}
+	if added := s.logs.reasons[known:]; len(added) > 0 {
+		t.Errorf("reasons about the whole log: %+v", added)
 	}
 }
 
