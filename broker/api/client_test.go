@@ -92,8 +92,8 @@ func TestClientTriesTheNextBroker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	closed.Close()
 	good := newFakeBroker(t, answerWith(200, `{"policies":[]}`))
+	closed.Close() // only now, or good could get the same port
 	dead := fakeBroker{t, closed.Addr().String(), good.key}
 	foreign := newFakeBroker(t, answerWith(200, `{"policies":[]}`))
 	foreign.key = good.key
