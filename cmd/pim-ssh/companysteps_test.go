@@ -85,7 +85,7 @@ func (c *company) invite(by *computer, name, flags string) {
 	login.succeed()
 }
 
-// acceptInvitation starts the login command that user add has printed. It then waits for the steward.
+// acceptInvitation starts the login command that user add has printed. That command waits for the steward.
 func (pc *computer) acceptInvitation(invited outcome) (login *process) {
 	c := pc.c
 	code := joinCode.FindString(invited.stdout)
