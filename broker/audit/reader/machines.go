@@ -136,12 +136,13 @@ func (s *Selection) readReports(all []*machine, end statement.Time) error {
 			departed = append(departed, m)
 		}
 	}
-	if err := s.scanReports(departed, 0, end, false); errors.Is(err, ErrNeedsArchive) {
+	err := s.scanReports(departed, 0, end, false)
+	if errors.Is(err, ErrNeedsArchive) && !errors.Is(err, ErrFailed) { // unavailable, but not damaged
 		// A partial scan may have missed the last report. Discard it, so that checkTail reports these machines as silent.
 		for _, m := range departed {
 			m.progress = progress{}
 		}
-	} else if err != nil {
+	} else if err := s.logs.tolerateArchive(err); err != nil {
 		return err
 	}
 

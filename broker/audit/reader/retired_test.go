@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -86,13 +87,14 @@ func TestWithoutTheArchiveARemovedHostCastsNoDoubtOnTheWholeLog(t *testing.T) {
 	h.Now += hour
 
 	triedArchive := false
+	errArchive := ErrNeedsArchive
 	log := h.serve(t, brokerNames[0], h.Events)
 	read := log.Source
 	log.dropped.Size = 2 * audit.Width
 	log.Source = func(path string) ([]byte, error) {
 		if path == tiles.BundlePath(0, audit.Width) {
 			triedArchive = true
-			return nil, broker.Refusef(broker.Invalid, "", "%w", ErrNeedsArchive)
+			return nil, broker.Refusef(broker.Invalid, "", "%w", errArchive)
 		}
 		return read(path)
 	}
@@ -106,6 +108,11 @@ func TestWithoutTheArchiveARemovedHostCastsNoDoubtOnTheWholeLog(t *testing.T) {
 	}
 	if added := s.logs.reasons[known:]; len(added) > 0 {
 		t.Errorf("reasons about the whole log: %+v", added)
+	}
+
+	errArchive = errors.Join(ErrNeedsArchive, ErrFailed)
+	if err := s.readReports([]*machine{removed}, h.Now); err != nil || len(s.logs.reasons) == known {
+		t.Errorf("a damaged archive must be a reason; got %+v and the error %v", s.logs.reasons, err)
 	}
 }
 
