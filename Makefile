@@ -58,7 +58,7 @@ test: need-root ## run the main tests, with real hosts (without root: go test ./
 	  .ci/suite "-tags lab -count=1 -parallel 8 -timeout 45m ./packaging/lab/..." "-tags root $(UNIT) ./..."
 test-more: test-slow test-slow-lab ## run test-slow and test-slow-lab
 test-slow: need-root slow-deps build ## run the rest of CI: upgrades from old releases, browsers, the race detector, slow tests
-	@.ci/suite "-only slow,browser -tags root,slow,browser -count=1 ./packaging/compat $(UNIT) -timeout 60m ./..." \
+	@.ci/suite "-only slow,browser -tags root,slow,browser -count=1 ./packaging/test/compat $(UNIT) -timeout 60m ./..." \
 	  "-only datarace -tags slow,datarace $(RACE) ./cluster/clustertest -seeds 1"
 test-slow-lab: need-root slow-deps ## run the slow tests on real hosts, for which CI has no time on a slow machine
 	@.ci/meanwhile 'packaging/lab/lab trees bookworm trixie directory cloud' \
@@ -96,7 +96,7 @@ chaos: deps ## test a cluster under random faults (SEED, SEEDS, MINUTES, JOBS); 
 model: deps ## compare the trusted code with the model of the policy, at full length (SEED, CASES, HISTORIES)
 	@.ci/model $(SEED) $(or $(CASES),1000000) $(or $(HISTORIES),100000)
 mutate: deps ## run mutation tests on the code that can give access (FILES selects files or packages, FORCE=1, JOBS)
-	@go run ./packaging/mutate -jobs $(JOBS) $(if $(FORCE),-force) $(FILES)
+	@go run ./packaging/test/mutate -jobs $(JOBS) $(if $(FORCE),-force) $(FILES)
 stress: deps ## run make test RUNS (5) times without cached results, on a busy machine
 	@for run in $$(seq $(or $(RUNS),5)); do echo "run $$run"; GOFLAGS="$${GOFLAGS:-} -count=1" .ci/busy make -s test; done
 repeat: deps ## run each test in .ci/repeat COUNT (50) times, on a busy machine
@@ -105,7 +105,7 @@ fuzz: deps ## run every fuzz target for FUZZTIME (30s)
 	@.ci/fuzz $(or $(FUZZTIME),30s)
 bench: deps ## run the benchmarks and compare with the saved results (RUN=Activation selects, KEEP=1 saves)
 	@.ci/deps linux-perf $(BROWSER_PACKAGES)
-	go run ./packaging/bench -run '$(or $(RUN),.)' $(if $(KEEP),-keep)
+	go run ./packaging/test/bench -run '$(or $(RUN),.)' $(if $(KEEP),-keep)
 pictures: ## take screenshots of both web interfaces into build/pictures (KEEP=1 updates the README's)
 	@.ci/deps $(BROWSER_PACKAGES)
 	.ci/pictures $(if $(KEEP),keep)

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // busyHost is a host of a single node that reports sudo runs.

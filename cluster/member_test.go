@@ -20,7 +20,7 @@ import (
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/clustertest"
 	"pim-ssh/cluster/transport"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // TestAFourthBrokerJoins waits to be added, follows, votes, and counts: two of four are no majority, three are.

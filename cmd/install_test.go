@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/test/testcache"
 )
 
 // copySource returns a copy of the source without .git, in a folder with a space in its name.

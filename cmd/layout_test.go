@@ -96,12 +96,12 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/brokertest/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/hosttest/killtest", "pam/hosttest/ctest",
 	"pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
-	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
+	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/test/browser/browsertest",
 	"broker/brokertest/seeded", "broker/brokertest/generate", "broker/brokertest/differential",
 	"broker/brokertest/fleet", "broker/brokertest/logtest", "broker/brokertest/proxytest", "broker/brokertest/topictest",
 	"pam/hosttest/mounttest", "pam/hosttest/enroltest", "broker/brokertest/model",
 	"pam/hosttest/lyingbrokers", "pam/hosttest/ostest", "broker/brokertest/soak", "cmd/internal/hinttest",
-	"broker/audit/archive/store/s3test", "packaging/wait", "cluster/nodetest", "broker/server/servertest"}
+	"broker/audit/archive/store/s3test", "packaging/test/wait", "cluster/nodetest", "broker/server/servertest"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}

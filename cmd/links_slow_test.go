@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/test/testcache"
 )
 
 func TestLinksInThePackages(t *testing.T) {

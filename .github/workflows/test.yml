@@ -31,6 +31,6 @@ jobs:
         with:
           go-version: "1.26"
           check-latest: true
-      - run: go test ./packaging/laptop
+      - run: go test ./packaging/test/laptop
       - run: make install
         if: runner.os == 'macOS'

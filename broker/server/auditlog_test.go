@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // checkpoint is the newest checkpoint that a client is served.

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // historyAlone is a broker's readers if it sends no notifications.

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func readyState(conditions ...hoststate.Finding) hoststate.State {

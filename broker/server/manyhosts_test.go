@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func TestTheListOfHostsComesInPages(t *testing.T) {

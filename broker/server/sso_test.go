@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // directoryBroker is a test broker that fetches the keys of the issuer corp. corp:dba and the machine deploy may ask for

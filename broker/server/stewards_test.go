@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // joinAs returns a client that knows the deployment's present chain. Its clock stands still, so no delay ends for it.

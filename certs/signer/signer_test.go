@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/certs/signer"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func keyFile(t *testing.T, text []byte, mode os.FileMode) string {

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // checkRecord audits the running broker's record whole, against what it signed before, and the copy on its disk too. It

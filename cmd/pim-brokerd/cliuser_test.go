@@ -12,7 +12,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/test/testcache"
 )
 
 // cli returns the path of the real pim-ssh.

@@ -12,10 +12,10 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
-// newcomer is someone who starts the trial and pastes commands into a shell. The tour itself is tested in packaging/browser.
+// newcomer is someone who starts the trial and pastes commands into a shell. The tour itself is tested in packaging/test/browser.
 type newcomer struct {
 	t    *testing.T
 	dir  string // of the trial

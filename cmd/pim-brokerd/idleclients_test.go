@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // idleClient is somebody who opens connections to a broker, says what it says, and waits to be cut off.

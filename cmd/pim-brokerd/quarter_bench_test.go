@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/test/testcache"
 )
 
 var quarterKeep = flag.String("quarter.keep", "", "copy BenchmarkQuarter's logs and auditors' files to this `directory`")

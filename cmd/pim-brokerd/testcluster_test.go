@@ -25,7 +25,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // testCluster is three brokers, each a real process on a disk of its own, in a deployment whose every person's key is

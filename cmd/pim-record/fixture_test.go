@@ -20,7 +20,7 @@ import (
 
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/recording/protocol"
 )
 

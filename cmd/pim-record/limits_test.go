@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/recording"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 const outOfResources = "the host may be out of processes, memory or file descriptors\n"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/recording"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/recording/protocol"
 )
 

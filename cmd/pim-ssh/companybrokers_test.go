@@ -17,7 +17,7 @@ import (
 	"testing"
 	"unsafe"
 
-	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/test/testcache"
 	"pim-ssh/pam/hosttest"
 )
 

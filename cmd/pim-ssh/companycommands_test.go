@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // computer is where someone runs pim-ssh.

@@ -24,7 +24,7 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"

@@ -25,8 +25,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/testcache"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/testcache"
+	"pim-ssh/packaging/test/wait"
 )
 
 func TestMain(m *testing.M) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/uplink"
 	"pim-ssh/pam/uplink/link"
 )

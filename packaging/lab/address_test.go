@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // renumber moves db1, on which alice has a grant for root, and follows the finding.

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // The role root needs three security keys. With both stewards' plain keys and a broker of their own, an attacker

@@ -18,7 +18,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 var (

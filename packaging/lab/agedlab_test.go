@@ -22,8 +22,8 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/testcache"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/testcache"
+	"pim-ssh/packaging/test/wait"
 )
 
 // The size of an agedLab, which does not depend on its age.

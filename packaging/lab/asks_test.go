@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 var shownCode = regexp.MustCompile(`pim-ssh confirm ([0-9a-z]{4}-[0-9a-z]{4})`)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // What a real sshd and sudo did under a grant stands in one line, for the host that the auditor asks about.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // rhelHost is an enrolled host with RHEL's layout. Its administrator selected sssd with-faillock with-sudo.

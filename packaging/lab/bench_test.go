@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // report reports a benchmark's median, and what the same takes when there is nothing to wait for.

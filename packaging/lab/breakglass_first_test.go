@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // A host whose policy has custodians enforces only once they can enter it. Enforce lists what it refuses from now on,

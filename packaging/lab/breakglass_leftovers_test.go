@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // leavesNothing has custodians schedule jobs and pipe 100 MB through sudo, in the fifth entry of a host.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // changingBrokers is a lab in which the role web-deploy wants a code, and alice has enrolled one.

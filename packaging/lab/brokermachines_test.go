@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // TestCustodiansRestartABrokerThatIsUnderGrants follows deploy/protect-admins.md. So the broker's machine enrols inside

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // wantOnB1 runs a script on b1, and checks its exit code and a part of its output.

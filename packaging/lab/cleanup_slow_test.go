@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func TestLabLeavesNothing(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // upTimes are times after the start of `lab up`, which takes a second or two.

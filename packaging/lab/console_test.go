@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // serialLogin makes its terminal the machine's serial line, as nspawn makes a terminal /dev/console, and runs login

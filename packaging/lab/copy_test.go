@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // web1 gets db1's machine-id and state, with a live grant in it.

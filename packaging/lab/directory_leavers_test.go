@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // unblock starts with the session that victor made while he was blocked.

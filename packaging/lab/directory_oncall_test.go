@@ -14,7 +14,7 @@ import (
 
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/lab/pagerdutytest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // dayBeforeOnCall seats two new users at the desks of yann and wanda. Their SSO sessions expire with the leaver's.

@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // directoryLab is a lab with a provider. db1 is Debian 13 with sssd; web1 is Debian 12 and knows nobody from the

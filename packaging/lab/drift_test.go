@@ -13,7 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // grantsThatWork is what works on a host under three grants. The role of the third is withheld beside any finding.

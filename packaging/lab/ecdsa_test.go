@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // fipsAlgorithms are lines for sshd and for ssh that leave only ECDSA and RSA with SHA-2, as a FIPS policy does.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // reportsOf are a host's reports of these kinds, in the order of the record.

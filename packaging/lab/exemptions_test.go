@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // jobsOfToday gives a host a monitor with wildcards, a backup key of postgres, and a CA and a key command for all.

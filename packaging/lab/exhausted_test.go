@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // smallRun limits a machine's /run, so that a test can fill it.

@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // An ssh shell and a sudo run go on past the end of their grant when it was extended, and end with the extension: by

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 type forgerSigner = ssh.Signer

@@ -20,8 +20,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/browser/browsertest"
 	"pim-ssh/packaging/lab/forger"
+	"pim-ssh/packaging/test/browser/browsertest"
 )
 
 const (

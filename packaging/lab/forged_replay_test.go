@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // endedGrant is a grant that is over, with the real certificate that its holder had.

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // TestForgedAccess has an attacker with the broker's identity key, its CA key and every statement ever made try to get

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/packaging/lab/forger"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/uplink/link"
 )
 

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // fullLab is a lab after `lab up`: brokers, a policy, people who have joined, and hosts that enforce. Tests use it as

@@ -18,7 +18,7 @@ import (
 
 	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 const (

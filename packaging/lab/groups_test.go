@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // siteFile is readable by www-data only. aliceSSH logs alice in on the machine that she is on.

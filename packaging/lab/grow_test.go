@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // growInTwelveCommands starts from the quickstart's deployment. It types only what pim-ssh doctor and the other commands

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // guideReader does on a lab what a reader of the guides does: types the commands, answers their questions, compares

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // The next agent sets a removed timer again. A unit whose first timer is gone, and whose agent is dead, still ends by

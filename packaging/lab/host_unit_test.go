@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // startSleep starts a long sudo run of alice's under her grant, and waits until it runs.

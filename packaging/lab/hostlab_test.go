@@ -25,7 +25,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // sampleRows returns all rows of a table in `make soak`, and otherwise one row of each kind, which LAB_SEED picks. A

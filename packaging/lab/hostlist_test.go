@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // listedHost is the output of `pim-ssh host show -o json`.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // backstopEndsBy is how long after a window's end the unit's main process kills it at the latest.

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func TestLabVerbs(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // A change of labels ends only the sessions that the new labels do not allow, and the host stays enrolled and enforcing.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // TestHostLifecycle, after its enrolment: it tells how it is. Root changes its ssh host key as everywhere, and plain

@@ -14,7 +14,7 @@ import (
 
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // TestBrokersUnderLoad kills brokers, freezes them and cuts their network in every way while people file statements. No

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // partitions freezes brokers and cuts their network in every way. There must be few elections.

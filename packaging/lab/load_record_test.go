@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // newestCheckpoint is the newest checkpoint on a broker's disk.

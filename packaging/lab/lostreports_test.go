@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // A host with a full disk reports every login. What it really loses is a gap, and a break-glass session reaches an alert

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // playbookRuns is how many sudo runs a large playbook makes on one host.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // mistake is what an administrator or a tool gets wrong on an enforcing host. It is planted like a hole.

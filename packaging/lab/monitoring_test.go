@@ -22,7 +22,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // monitored is three brokers and two hosts that Debian's Prometheus scrapes by TLS.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // mosh starts its server over ssh, and that recorded command exits at once. The shell runs in the server, unrecorded.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // staleRoles are a role with each `offline` limit, on every host, without approval.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // otherWay is a way to privilege that does not go through our checks. It must work while the host observes, or the row

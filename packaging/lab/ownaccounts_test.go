@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // ownLab has the role own, which opens or makes the own accounts of alice, erin and gwen on db1. The role look gives

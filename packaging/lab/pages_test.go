@@ -11,9 +11,9 @@ import (
 	"github.com/hiddeco/sshsig"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/browser/browsertest"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/browser/browsertest"
+	"pim-ssh/packaging/test/wait"
 )
 
 // pageMachine serves the page. Nobody asks for access to it.

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // The page is off when it is installed, runs without root after the commands of its guide, does not start beside a

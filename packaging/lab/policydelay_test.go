@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // A thief has the key of the steward dave, and makes mallory eligible for a role that needs no approval. The steward

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 const forkRunbook = "The policy has forked"

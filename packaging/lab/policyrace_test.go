@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // Two stewards change the policy at the same moment, 50 times, and then one of them runs 20 commands in parallel.

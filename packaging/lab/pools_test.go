@@ -18,7 +18,7 @@ import (
 
 	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // cloudLab has five machines that have never been on, with Debian's cloud-init and our package.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // wantOneDrill waits for the four entries of a drill of two hosts, which ring once and take one review.

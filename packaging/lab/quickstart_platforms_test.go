@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func TestQuickstartOnDebianTesting(t *testing.T) {

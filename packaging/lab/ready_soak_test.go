@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // TestHostsAreHeardInTime follows a host through what used to delay its word: many changes of its mode, many reports

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // probeRole needs no approval, and opens a login and sudo on every host.

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // moreRoles has strict for erin, which refuses and ends what cannot be recorded, and shell for alice, which records nothing.

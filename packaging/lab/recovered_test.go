@@ -13,7 +13,7 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // shortGrace is for how long a host of upWithShortGrace starts something under db-admin after its last contact.

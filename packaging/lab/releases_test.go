@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // twoReleases has one broker, db1 with Debian 12, and web1 with Debian 13 that is set up as Ubuntu is.

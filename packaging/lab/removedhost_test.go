@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // An operator removes an enforcing host by mistake. With no broker running, custodians get back in by the command that

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // residues are what somebody who was root for a window may leave behind. Each is planted in the window and reported

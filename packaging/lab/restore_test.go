@@ -14,7 +14,7 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // TestRestore is what an operator does when the brokers' disks are gone, and what it means for open sessions. Each step

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // db1 is off from before the archived period until after the restore. web1 runs all the time.

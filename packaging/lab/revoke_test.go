@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // Each way to end a grant before its window ends also ends what runs under it, on all of its hosts, and nothing else.

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // runbooks is a deployment like that of deploy/production.md, to which everything in the operators' guides happens.

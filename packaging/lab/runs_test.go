@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // Every sudo run under a grant is moved to the grant's unit before sudoers decides, a listing and a refused command

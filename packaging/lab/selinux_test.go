@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // selinuxHost is db1 under Debian's kernel and policy. Its package has loaded our module.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // sickRoles need no approval. Each user has one grant on a host, so that no grant covers for another.

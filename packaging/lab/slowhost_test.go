@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // The agent and its uplink start without a writable /tmp or /var/tmp, and logins and sudo wait while the agent is paused.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 const smallTeam = "deploy/small-team.md"

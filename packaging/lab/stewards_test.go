@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // dave, the only steward, is lost three times, and each time two custodians sign a policy in his place. He returns

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // twoSudos has hosts with classic sudo and sudo-rs: db1 with the newest and update-alternatives, as Ubuntu has them, and

@@ -14,7 +14,7 @@ import (
 
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 var brokers = []string{"b1", "b2", "b3"}

@@ -14,7 +14,7 @@ import (
 
 	brokerevent "pim-ssh/broker/event"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 const (

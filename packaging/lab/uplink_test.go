@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // tryNetwork makes the agent's unit, and those that the agent starts, try to reach the broker before they start.

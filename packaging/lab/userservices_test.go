@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // shopService makes an account that lingers, with an enabled user service.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // emulated is how long a step may take on a machine whose processor qemu emulates.

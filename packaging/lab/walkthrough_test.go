@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // TestRequestApproveUseReturn goes through what people do with pim-ssh, on one lab. Each step needs those before it.

@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // The terminals of a grant's sessions get a warning a minute before the end. When a grant is revoked or ends, shells

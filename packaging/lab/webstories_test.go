@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/browser/browsertest"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/browser/browsertest"
+	"pim-ssh/packaging/test/wait"
 )
 
 // webUser is a run of pim-ssh web on desk.

@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // After a window's end on the host's clock nothing starts from startsUntil on, and nothing lives from endsBy on. A test

@@ -12,8 +12,8 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/packaging/testcache"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/testcache"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/hosttest/enroltest"
 )
 

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // accounting is what a stage of the workload must end in. No verdict may ever be "failed".

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // revoke --wait succeeds on the report of the extension, so the sessions of the expired grant must be gone by then.

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"

@@ -22,7 +22,7 @@ import (
 	"pim-ssh/broker/brokertest/seeded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
 )

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"

@@ -25,7 +25,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"

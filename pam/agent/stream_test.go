@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/hosttest/ostest"
 )

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/link"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )

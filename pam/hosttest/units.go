@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )

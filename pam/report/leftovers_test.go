@@ -21,7 +21,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/hosttest"

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // newCgroup makes a real cgroup, and removes it with its sessions after the test.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // Attack: a tool of this machine, or what it started, hangs, and the loop with it; or the tool is killed while

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func TestLabelValuesAreLimited(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 // closeOnLog frees a port once the server has logged that it cannot have it.

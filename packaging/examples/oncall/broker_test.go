@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/testcache"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/testcache"
+	"pim-ssh/packaging/test/wait"
 )
 
 // trial is the directory of a `pim-brokerd dev`.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/testcache"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/testcache"
+	"pim-ssh/packaging/test/wait"
 )
 
 // Lab is a set of running machines: brokers b1 …, hosts db1 web1 h3 …, and the users' workstation, desk.

@@ -17,5 +17,5 @@
 //
 // Read ledger.go first (the state and its locks), then maystart.go (the rule), stream.go (what each frame does),
 // dossiers.go, policy.go and ends.go. Grants of SSO users also involve providerkeys.go, signin.go and account.go.
-// `go run ./packaging/trusted/explain` lists the files that can give access. The others can only take it away.
+// `go run ./packaging/test/trusted/explain` lists the files that can give access. The others can only take it away.
 package ledger

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 )

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/test/testcache"
 )
 
 // Program is a program or library built from pam/module.

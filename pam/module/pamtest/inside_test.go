@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 var cgroups atomic.Int32

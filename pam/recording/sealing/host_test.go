@@ -29,7 +29,7 @@ import (
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/hosttest"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/report"

@@ -25,7 +25,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
-	"pim-ssh/packaging/wait"
+	"pim-ssh/packaging/test/wait"
 )
 
 func coseKey(key *ecdsa.PublicKey) []byte {

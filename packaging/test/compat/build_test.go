@@ -1,0 +1,149 @@
+//go:build root && slow
+
+package compat
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+
+	"pim-ssh/packaging/test/testcache"
+)
+
+// release is a released version, with the newest rules that it knows.
+type release struct {
+	version, commit string
+	rules           int
+}
+
+var releases = []release{
+	{"0.1.0", "62820dfe66779d825887c169064811849515cb45", 4},
+	{"0.2.0", "7668ebb802bc16f22ca6ab3fc571bcca80117cf3", 5},
+	{"0.3.0", "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b", 6},
+	{"0.4.0", "3b8fb2f8a6eb48abfd3b57e16787ad1001878815", 7},
+	{"0.5.0", "3e2a8fdb37b2710aae51ee7313226c9fa3993026", 8},
+}
+
+// forEach runs a parallel subtest for each of the releases.
+func forEach(t *testing.T, releases []release, test func(*testing.T, release)) {
+	t.Parallel()
+	for _, r := range releases {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
+	}
+}
+
+const top = "../../.."
+
+// build is a directory with the programs of one version.
+type build string
+
+// program is pim-ssh, pim-brokerd or pim-hostd of that version.
+func (b build) program(ctx context.Context, name string, words ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, filepath.Join(string(b), name), words...)
+}
+
+// example is one of the files that this version came with.
+func (b build) example(name string) string { return filepath.Join(string(b), "examples", name) }
+
+// building lets one test compile at a time, so that the next finds the result instead of compiling the same packages.
+var building sync.Mutex
+
+// build builds the released version, or finds it in .cache from an earlier run with the same Go.
+func (r release) build(t *testing.T) build {
+	t.Helper()
+	kept := cache(t, r.version+"-"+runtime.Version())
+	building.Lock()
+	defer building.Unlock()
+	if _, err := os.Stat(kept); err == nil {
+		return build(kept)
+	}
+	source := r.source(t)
+	made, err := os.MkdirTemp(filepath.Dir(kept), "new-")
+	must(t, err)
+	defer os.RemoveAll(made)
+	compile(t, source, made, r.version)
+	must(t, os.CopyFS(filepath.Join(made, "examples"), os.DirFS(filepath.Join(source, "packaging", "examples"))))
+	if err := os.Rename(made, kept); err != nil { // another run may have built it meanwhile
+		_, err = os.Stat(kept)
+		must(t, err)
+	}
+	return build(kept)
+}
+
+// source unpacks the released version into a temporary directory.
+func (r release) source(t *testing.T) string {
+	t.Helper()
+	source := t.TempDir()
+	archive, err := git("archive", r.commit)
+	if err != nil {
+		t.Fatalf("commit %.12s is not in this repository, and its programs are needed for this test (in a shallow clone: git fetch --unshallow): %v", r.commit, err)
+	}
+	unpack := exec.Command("tar", "-x", "-C", source)
+	unpack.Stdin = bytes.NewReader(archive)
+	must(t, unpack.Run())
+	return source
+}
+
+// buildOnce makes all tests share one build.
+var buildOnce sync.Once
+
+// currentBuild builds this checkout. The go command links only what has changed.
+func currentBuild(t *testing.T) build {
+	t.Helper()
+	kept := cache(t, "today")
+	buildOnce.Do(func() { compile(t, top, kept, "dev") })
+	return build(kept)
+}
+
+func cache(t *testing.T, name string) string {
+	t.Helper()
+	kept, err := filepath.Abs(filepath.Join(top, ".cache", "released", name))
+	must(t, err)
+	must(t, os.MkdirAll(filepath.Dir(kept), 0o755))
+	return kept
+}
+
+// compile builds the programs as make does, without debug information. Only those of a host need C.
+// compile gives the programs their version, as `make` does. Readers of the audit log go by the version that a host signs.
+func compile(t *testing.T, source, into, version string) {
+	t.Helper()
+	into, err := filepath.Abs(into)
+	must(t, err)
+	withC := "./cmd/pim-hostd"
+	if _, err := os.Stat(filepath.Join(source, "cmd", "pim-uplink")); err == nil { // since 0.3.0
+		withC += " ./cmd/pim-uplink"
+	}
+	for _, one := range []struct{ cgo, packages string }{{"0", "./cmd/pim-ssh ./cmd/pim-brokerd"}, {"1", withC}} {
+		b := testcache.Build{Source: source, Version: version, Env: []string{"CGO_ENABLED=" + one.cgo}}
+		must(t, b.Compile(into+"/", strings.Fields(one.packages)...))
+	}
+}
+
+// git runs git in this checkout, whoever owns it.
+func git(words ...string) ([]byte, error) {
+	cmd := exec.Command("git", append([]string{"-c", "safe.directory=*", "-C", top}, words...)...)
+	var text bytes.Buffer
+	cmd.Stderr = &text
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("git %s: %w: %s", words[0], err, bytes.TrimSpace(text.Bytes()))
+	}
+	return out, nil
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

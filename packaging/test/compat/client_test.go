@@ -1,0 +1,95 @@
+//go:build root && slow
+
+package compat
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/packaging/test/testcache"
+)
+
+// clientReleases are the releases of which every name in broker/client is promised: 0.2.0 to 0.5.0. A later name is
+// promised only if testdata/promised lists it. testdata/job was written against the first of these releases.
+var clientReleases = releases[1:5]
+
+// TestReleasedClientAPIBuilds compiles a file that spells every name of a released broker/client, and of the types
+// that its calls take and return. It compiles against that release too, so the file asks for nothing more.
+func TestReleasedClientAPIBuilds(t *testing.T) {
+	must(t, testcache.Module())
+	forEach(t, clientReleases, func(t *testing.T, r release) {
+		program := spellAPI(t, r.source(t))
+		r.buildProgram(t, program)
+		building.Lock()
+		defer building.Unlock()
+		goIn(t, moduleOf(t, program), "build", "-gcflags=-e", ".")
+	})
+}
+
+func TestPromisedNamesBuild(t *testing.T) {
+	must(t, testcache.Module())
+	goIn(t, top, "build", "./packaging/test/compat/testdata/promised")
+}
+
+// buildProgram builds a Go file against a release, and returns the result's path. It does so inside the release's module,
+// because go would compile the release's packages again for another module.
+func (r release) buildProgram(t *testing.T, program string) string {
+	t.Helper()
+	dir := filepath.Join(r.source(t), "program")
+	must(t, os.Mkdir(dir, 0o700))
+	write(t, filepath.Join(dir, "main.go"), program)
+	building.Lock()
+	defer building.Unlock()
+	goIn(t, dir, "build", "-ldflags=-s -w", "-o", "program", ".")
+	return filepath.Join(dir, "program")
+}
+
+// runJob builds testdata/job against this checkout, and runs it as alice and bob.
+func (l *usedDeployment) runJob() {
+	l.t.Helper()
+	dir := moduleOf(l.t, read(l.t, "testdata/job/main.go"))
+	got := goIn(l.t, dir, "run", "-ldflags=-s -w", ".", l.people["dave"].file("chain"), dir,
+		l.people["alice"].file("key"), l.people["bob"].file("key"))
+	const want = `eligible: true [bob carol gwen]
+warned of the policy's end: true
+host: true
+own approval: denied
+grant: db-admin [postgres] 10m0s
+principals: 1
+at the end: return
+`
+	if got != want {
+		l.t.Errorf("the job printed\n%swant\n%s", got, want)
+	}
+}
+
+// moduleOf makes a module of one file that uses this checkout, as broker/client's comment tells people to.
+func moduleOf(t *testing.T, program string) string {
+	t.Helper()
+	source, err := filepath.Abs(top)
+	must(t, err)
+	dir := t.TempDir()
+	requirements := strings.TrimPrefix(read(t, filepath.Join(source, "go.mod")), "module pim-ssh")
+	write(t, filepath.Join(dir, "go.mod"), "module job"+requirements+"require pim-ssh v0.0.0\nreplace pim-ssh => "+source+"\n")
+	write(t, filepath.Join(dir, "go.sum"), read(t, filepath.Join(source, "go.sum")))
+	write(t, filepath.Join(dir, "main.go"), program)
+	return dir
+}
+
+// goIn runs a command of go in a directory, and returns its output.
+func goIn(t *testing.T, dir, command string, words ...string) string {
+	t.Helper()
+	cmd := exec.Command("go", append([]string{command, "-trimpath", "-buildvcs=false"}, words...)...)
+	var messages strings.Builder
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Stderr = &messages
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go %s in %s: %v\n%s%s", command, dir, err, out, &messages)
+	}
+	return string(out)
+}
