@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // mailURL is a parsed smtp:// or smtps:// URL.
@@ -28,11 +29,15 @@ type mailURL struct {
 }
 
 var (
-	// mailAddress matches addresses that are safe in an SMTP command and in a header. The domain is optional, because a
-	// relay may add its own.
-	mailAddress = regexp.MustCompile(`^[^\pC\pZ<>(),;:"\\]{1,254}$`)
-	helloName   = regexp.MustCompile(`^[\w.:\[\]-]{1,255}$`)
+	unsafeInAddress = regexp.MustCompile(`[\pC\pZ<>(),;:"\\]`)
+	helloName       = regexp.MustCompile(`^[\w.:\[\]-]{1,255}$`)
 )
+
+// isMailAddress reports whether an address is safe in an SMTP command and in a header. The domain is optional, because a
+// relay may add its own. The length is not in the pattern, which would then need 10 MB in every broker.
+func isMailAddress(address string) bool {
+	return address != "" && utf8.RuneCountInString(address) <= 254 && !unsafeInAddress.MatchString(address)
+}
 
 const maxFromName = 200 // bytes
 
@@ -136,9 +141,9 @@ func (u mailURL) check() error {
 		return errors.New("expected smtp://HOST/?from=ADDRESS&to=ADDRESS, with commas between several addresses")
 	case portErr != nil:
 		return errors.New("the port in the URL is above 65535: mail servers use 25, 465 or 587")
-	case !mailAddress.MatchString(u.from):
+	case !isMailAddress(u.from):
 		return errors.New("from in the URL must be one address, such as pim@corp.example; put a display name in fromname")
-	case slices.ContainsFunc(u.to, func(to string) bool { return !mailAddress.MatchString(to) }):
+	case slices.ContainsFunc(u.to, func(to string) bool { return !isMailAddress(to) }):
 		return errors.New("to in the URL must be addresses without display names, separated by commas")
 	case len(u.fromName) > maxFromName:
 		return fmt.Errorf("fromname in the URL must be at most %d bytes", maxFromName)
