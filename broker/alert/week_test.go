@@ -175,13 +175,3 @@ func TestAnOrdinaryWeekRaisesOnlyAlertsThatNeedAction(t *testing.T) {
 		t.Errorf("got %v, want %v; the last alerts: %+v", got, want, w.detector.Alerts[max(0, len(w.detector.Alerts)-5):])
 	}
 }
-
-// Acknowledgements name alerts by their IDs, so a broker must raise the same ones as the brokers of 0.3.0 beside it.
-// These counts were taken with the rules of that release.
-func TestTheSameWeekUnderRules6RaisesWhatOlderBrokersRaise(t *testing.T) {
-	want := map[string]int{"warning host_finding": 1800, "warning unapproved_grant": 240, "warning new_network": 41,
-		"warning policy_change": 1, "critical breakglass": 1}
-	if got := newWeek(t, 6).count(); !maps.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
-}

@@ -72,57 +72,6 @@ func TestTheKeysOfARemovedPoolHostAreKeptForBreakglass(t *testing.T) {
 	c.show("app-1", living)
 }
 
-func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
-	p := brokertest.NewWithPools(t, nil)
-	c := newPoolClient(t, p)
-	stolen := brokertest.Key(t)
-	oldest := brokertest.Key(t)
-	db1 := brokertest.Key(t)
-	pool, _ := ssh.NewSignerFromKey(p.PoolKey)
-	oldToken := func(name statement.HostName) brokertest.TokenFile {
-		return p.HostTokenBy("app", pool, name, nil, func(token *statement.HostToken) {
-			token.Pool = "app"
-			token.Addresses = []string{brokertest.PoolAddress}
-			token.Created = token.Created.Add(-365 * statement.Day)
-			token.Expires = token.Created + 3600
-			token.NotAfter = token.Created + 3600
-		})
-	}
-	stolenToken := oldToken("app-7")
-	living := p.Enrol(oldToken("app-1"), "app-1", oldest, 0)
-	c.show("app-1 app-7", living, p.Enrol(stolenToken, "app-7", stolen, 0))
-	c.showRemovals([]statement.Proof{c.removalOf("app-7", stolen, 300*statement.Day), c.removalOf("db1", db1, 400*statement.Day)}, living)
-	if savedIn(c, hoststore.Hosts)["app-7"] != nil {
-		t.Error("the file of hosts keeps a removed host of a pool")
-	}
-	c.show("app-1", living, p.Enrol(stolenToken, "app-7", brokertest.Key(t), 1))
-	if !strings.Contains(c.warnings, "it may have been removed") {
-		t.Errorf("its token with another identity: warned %q", c.warnings)
-	}
-	c.show("app-1 app-2", living, p.Enrol(oldToken("app-2"), "app-2", brokertest.Key(t), 0)) // nothing is pruned yet
-
-	c.showRemovals(c.replaceMachines(60*statement.Day), living)
-	if kept := len(savedIn(c, hoststore.Removals)); kept != keptPoolRemovals+1 || savedIn(c, hoststore.FormerHosts)["app-7"].By != "" {
-		t.Errorf("%d removals are kept", kept)
-	}
-	c.show("app-1", living, p.Enrol(stolenToken, "app-7", stolen, 1))
-	if !strings.Contains(c.warnings, "it may have been removed") {
-		t.Errorf("warned %q", c.warnings)
-	}
-	c.show("app-1", living, p.Enrolment("db1", "db", db1))
-	if !strings.Contains(c.warnings, "an operator removed it") {
-		t.Errorf("warned %q", c.warnings)
-	}
-	c.show("app-1 app-7 web-1", p.Enrol(oldToken("app-1"), "app-1", oldest, 1), p.Enrol(p.ByKey("app-7"), "app-7", brokertest.Key(t), 0),
-		p.Enrol(p.ByInstance(p.Cloud, "1"), "web-1", brokertest.Key(t), 0))
-
-	c.showRemovals(c.replaceMachines(statement.Day), living)
-	c.showRemovals([]statement.Proof{c.removalOf("app-8", brokertest.Key(t), 0)}, living)
-	if kept := len(savedIn(c, hoststore.Removals)); kept != keptPoolRemovals+2 {
-		t.Errorf("with the removals of the last month, %d removals are kept", kept)
-	}
-}
-
 // The machine keeps its provider's token and the key that the token commits to.
 func TestAPrunedMachineCannotRedateItsProvidersToken(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)

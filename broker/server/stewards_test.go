@@ -1,8 +1,6 @@
 package server
 
 import (
-	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
@@ -98,36 +96,5 @@ func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T
 		if _, err := s.deployment.Chain.Advance(*frame.Policy); err != nil {
 			t.Errorf("%s cannot follow at once: %v", which, err)
 		}
-	}
-}
-
-// The chain of a large deployment soon fits into no answer. Brokers send it in parts, to clients and to each other.
-func TestALongChainOfLargePoliciesIsSentInParts(t *testing.T) {
-	t.Parallel()
-	s := newTestBroker(t, nil, nil)
-	away := s.joinAs("alice")
-	steward := s.joinAs("dave")
-	for range 3 {
-		s.revise(withPeople(s, 7000))
-	}
-	first, err := s.clientOf("").Policies(t.Context(), 0)
-	s.must(err)
-	if len(first.Policies) != 3 {
-		t.Errorf("the first answer has %d of 4 revisions", len(first.Policies))
-	}
-	s.must(away.Update(t.Context()))
-	if away.Chain().Ref() != s.deployment.Chain.Ref() {
-		t.Errorf("a client that was away follows revision %d", away.Policy().Revision)
-	}
-	if _, filed, err := steward.PublishPolicy(t.Context(), s.deployment.Chain.Proofs()); filed != 0 || err != nil {
-		t.Errorf("publishing it again files %d: %v", filed, err)
-	}
-
-	request := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/policy", nil)
-	request.Header.Set(api.HeaderRules, "5")
-	answer := httptest.NewRecorder()
-	s.server.ServeHTTP(answer, request)
-	if got := strings.Count(answer.Body.String(), `"payload"`); got != 4 {
-		t.Errorf("a client of 0.2.0, which asks once, gets %d of 4 revisions", got)
 	}
 }

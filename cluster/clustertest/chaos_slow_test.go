@@ -101,3 +101,45 @@ func TestChaos(t *testing.T) {
 		}
 	}
 }
+
+// TestChecksReportInjectedBugs breaks the code on purpose: a judge that never finds anything proves nothing. The rarest
+// of these faults shows in one seed of five, as nobody may end a grant that lives: a hundred seeds miss it once in 10⁹
+// runs, ten did in CI.
+func TestChecksReportInjectedBugs(t *testing.T) {
+	for name, c := range map[string]struct {
+		broken InjectedBug
+		faults []string // those that bring it out
+		words  []string // one of them must be said
+		keep   statement.Seconds
+	}{
+		"a leader that does not ask whether it still leads": {NoVerify, []string{"stalled and alone"},
+			[]string{"stale"}, -1},
+		"a raft log that is not synced": {NoSync, []string{"kill all", "kill"},
+			[]string{"lost", "data is damaged or was replaced", "differs from the leader's", "different events"}, -1},
+		"an event that is applied twice": {ApplyTwice, []string{"kill", "alone"},
+			[]string{"audit verify"}, -1},
+		"an end that is forgotten": {ForgetEnds, []string{"kill", "alone"},
+			[]string{"no order", "it is over"}, -1},
+		"a statement that comes too early is obeyed": {ObeyRefusals, []string{"hand over"},
+			[]string{"without a true statement"}, 60},
+		"a sealed file that is lost": {LoseBundles, []string{"kill"},
+			[]string{"000.gz is missing"}, 60},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for seed := uint64(1); seed <= 100; seed++ {
+				var run *Run
+				synctest.Test(t, func(t *testing.T) {
+					run = Play(t, seed, Options{FaultTime: 20 * time.Second, Restore: -1, Faults: c.faults, Keep: c.keep,
+						Shape: Setup{Breakage: c.broken}})
+				})
+				wrong := strings.Join(run.Failures(), "\n")
+				if slices.ContainsFunc(c.words, func(w string) bool { return strings.Contains(wrong, w) }) {
+					t.Logf("seed %d: %.300s", seed, wrong)
+					return
+				}
+			}
+			t.Errorf("a hundred seeds, and nothing of %v was said", c.words)
+		})
+	}
+}

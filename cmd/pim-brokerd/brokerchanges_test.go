@@ -1,3 +1,5 @@
+//go:build slow
+
 package main
 
 import (
@@ -31,12 +33,6 @@ func deploymentOf(t *testing.T, names ...string) (*cliUser, []*newBroker) {
 		}
 	}
 	return dave, brokers
-}
-
-// listenOn changes broker.yaml.
-func (b *newBroker) listenOn(address string) {
-	b.listens = address
-	write(b.t, filepath.Dir(b.config), "broker.yaml", fmt.Sprintf("listen: %q\ndir: %q\n", address, b.dir))
 }
 
 // renumber restarts a broker on another address.
@@ -78,10 +74,7 @@ func (d *cliUser) eventuallySays(want string, words ...string) (said string) {
 	return said
 }
 
-const (
-	exampleAddress = "192.0.2.7:7443"
-	threeAnswer    = "3 of 3 voting brokers answer"
-)
+const threeAnswer = "3 of 3 voting brokers answer"
 
 // hasDialled reports whether the broker's process has the other end of a connection.
 func (b *newBroker) hasDialled(conn net.Conn) bool {

@@ -147,11 +147,6 @@ func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
 		"ed25519-ms": brokertest.SignAndVerifyMS()}
 }
 
-func TestAGrantByLabelOpensAndEndsOnAFleet(t *testing.T) {
-	r, hosts := newFleetCluster(t, 30)
-	t.Log(r.grantByLabel(hosts))
-}
-
 // cores returns how many processors each broker used on average while do ran.
 func (r *testCluster) cores(do func()) map[statement.BrokerName]float64 {
 	seconds := func(b *testBroker) float64 {

@@ -7,18 +7,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/fleet"
-	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/statement"
 )
 
@@ -133,35 +129,6 @@ func (p *playbookFleet) play(runs, perBatch int) map[string]float64 {
 		"meanwhile-p99-ms": busy.ms(99), "idle-p50-ms": idle.ms(50), "bytes-per-run": (disk - diskBefore) / all,
 		"cpu-ms-per-run": cpu / all, "hosts-cpu-s": cost.CPU.Seconds(), "attempts": float64(cost.Attempts),
 		"leader-MB": float64(most), "ed25519-ms": brokertest.SignAndVerifyMS()}
-}
-
-// wantRuns wants an auditor to find so many sudo runs of the grant on one host.
-func (p *playbookFleet) wantRuns(runs int) {
-	var found struct {
-		SudoRuns int `json:"sudo_runs"`
-	}
-	out, talk, code := p.person("frank").run("audit", "grants", "--person", "alice", "--host", "w00001", "-o", "json")
-	if code != 0 {
-		p.t.Fatalf("exit %d\n%s%s", code, out, talk)
-	}
-	if err := json.Unmarshal([]byte(out), &found); err != nil || found.SudoRuns != runs {
-		p.t.Errorf("%d sudo runs on record, want %d: %v", found.SudoRuns, runs, err)
-	}
-}
-
-func TestThePlaybookOfAFleetIsOnRecord(t *testing.T) {
-	size := 40
-	if !soak.On {
-		size = 3
-	}
-	p := newPlaybookFleet(t, size)
-	p.play(200, statement.MaxBatch)
-	p.wantRuns(200)
-	shown := p.person("alice").mustRun(0, "show", string(p.grant))
-	if n := strings.Count(shown, "BECOME-SUCCESS-"); n != size*200 {
-		t.Errorf("show has %d runs", n)
-	}
-	p.person("frank").mustRun(0, "audit", "verify")
 }
 
 // BenchmarkRunsOfAFleet has three brokers, and simulated hosts in a process of their own, all on this machine.

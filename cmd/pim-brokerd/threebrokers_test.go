@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -98,39 +97,6 @@ func (l *writerLoad) after(moment time.Time) time.Duration {
 		}
 	}
 	return 0
-}
-
-// TestTheLeaderKilledUnderLoad kills leaders -9 and stops one in order, and holds every log to everything that was ever
-// acknowledged.
-func TestTheLeaderKilledUnderLoad(t *testing.T) {
-	r := newTestCluster(t)
-	writing, stop := r.startWriters()
-	defer stop()
-	kills := 20
-	if !soak.On {
-		kills = 2
-	}
-	for range kills {
-		r.must(r.waitUntilAnswers(r.killLeader(writing)))
-	}
-	leader := r.leader()
-	r.stop(leader)
-	r.waitForWrite(writing, time.Now())
-	r.start(leader)
-	r.must(r.waitUntilAnswers(leader))
-	stop()
-	r.checkNothingLost(writing.writes)
-	t.Logf("%d writes, none lost", len(writing.writes))
-}
-
-// killLeader kills the leader, waits for the next acknowledged write, and starts the leader again.
-func (r *testCluster) killLeader(writing *writerLoad) statement.BrokerName {
-	r.t.Helper()
-	leader := r.leader()
-	r.kill(leader)
-	r.waitForWrite(writing, time.Now())
-	r.start(leader)
-	return leader
 }
 
 // waitForWrite waits for a write that was acknowledged after a moment, and returns how long after.

@@ -1,0 +1,42 @@
+//go:build slow
+
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/brokertest/soak"
+	"pim-ssh/broker/statement"
+)
+
+// wantRuns wants an auditor to find so many sudo runs of the grant on one host.
+func (p *playbookFleet) wantRuns(runs int) {
+	var found struct {
+		SudoRuns int `json:"sudo_runs"`
+	}
+	out, talk, code := p.person("frank").run("audit", "grants", "--person", "alice", "--host", "w00001", "-o", "json")
+	if code != 0 {
+		p.t.Fatalf("exit %d\n%s%s", code, out, talk)
+	}
+	if err := json.Unmarshal([]byte(out), &found); err != nil || found.SudoRuns != runs {
+		p.t.Errorf("%d sudo runs on record, want %d: %v", found.SudoRuns, runs, err)
+	}
+}
+
+func TestThePlaybookOfAFleetIsOnRecord(t *testing.T) {
+	size := 40
+	if !soak.On {
+		size = 3
+	}
+	p := newPlaybookFleet(t, size)
+	p.play(200, statement.MaxBatch)
+	p.wantRuns(200)
+	shown := p.person("alice").mustRun(0, "show", string(p.grant))
+	if n := strings.Count(shown, "BECOME-SUCCESS-"); n != size*200 {
+		t.Errorf("show has %d runs", n)
+	}
+	p.person("frank").mustRun(0, "audit", "verify")
+}
