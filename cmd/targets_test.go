@@ -63,7 +63,8 @@ func callRuns(call []string, pkg string, needs constraint.Expr) bool {
 	if slices.Contains(tags, "soak") {
 		only = "soak" // make soak runs nearly everything, but no other test may rely on that
 	}
-	isSelected := regexp.MustCompile(strings.ReplaceAll(only, ",", "|")).MatchString(needs.String())
+	firstChoice, _, _ := strings.Cut(needs.String(), "||")
+	isSelected := regexp.MustCompile(strings.ReplaceAll(only, ",", "|")).MatchString(firstChoice)
 	isCompiled := needs.Eval(func(tag string) bool { return slices.Contains(tags, tag) })
 	hasPackage := slices.ContainsFunc(arguments, func(pattern string) bool {
 		parent, isTree := strings.CutSuffix(pattern, "...")

@@ -35,6 +35,8 @@ var guides = []string{
 	"operate/start-afresh.md", smallTeam,
 }
 
+const smallTeam = "deploy/small-team.md"
+
 // manualSetup is not in the manual. It has the commands with which earlier releases were set up.
 const manualSetup = "../lab/testdata/manual-setup.md"
 

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && (medium || slow)
 
 package lab
 
@@ -12,19 +12,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/packaging/test/wait"
 )
-
-// startSleep starts a long sudo run of alice's under her grant, and waits until it runs.
-func (s *hostLab) startSleep(t testing.TB, host, marker string) {
-	t.Helper()
-	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sh", "-c",
-		"trap '' TERM HUP; sleep "+marker+"; true")
-	s.awaitSleep(t, host, marker)
-}
-
-func (s *hostLab) awaitSleep(t testing.TB, host, marker string) {
-	t.Helper()
-	s.awaitProcess(t, host, "postgres .* sleep "+marker+"$")
-}
 
 func (s *hostLab) show(t testing.TB, host, unit string, properties ...string) string {
 	t.Helper()

@@ -403,3 +403,16 @@ func randomSeed(t testing.TB) uint64 {
 	t.Logf("LAB_SEED=%d", seed)
 	return seed
 }
+
+// startSleep starts a long sudo run of alice's under her grant, and waits until it runs.
+func (s *hostLab) startSleep(t testing.TB, host, marker string) {
+	t.Helper()
+	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sh", "-c",
+		"trap '' TERM HUP; sleep "+marker+"; true")
+	s.awaitSleep(t, host, marker)
+}
+
+func (s *hostLab) awaitSleep(t testing.TB, host, marker string) {
+	t.Helper()
+	s.awaitProcess(t, host, "postgres .* sleep "+marker+"$")
+}

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && (medium || slow)
 
 package lab
 
@@ -10,8 +10,6 @@ import (
 
 	"pim-ssh/packaging/test/wait"
 )
-
-const smallTeam = "deploy/small-team.md"
 
 // chatServer accepts one HTTP request, and appends its body to /run/chat.
 const chatServer = `#!/bin/sh
