@@ -14,12 +14,13 @@ RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-
 PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu-system-x86 podman runc
 VERSION := 0.6.0
 # Tests then share compiled packages with the programs that they build. Both are linked without debug information.
-export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS += -trimpath -gcflags=all=-dwarf=false $(NO_INLINING)
+# Our packages compile a third faster without inlining. What is installed, released or measured keeps it.
+demo playground test test-slow test-slow-lab unit lab-test lint: export NO_INLINING = '-gcflags=pim-ssh/...=-l -dwarf=false'
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 # The slowest packages start first, so that no core is idle at the end.
 UNIT := -p 3 -parallel 4 -timeout 30m ./cmd/pim-ssh ./cmd/pim-brokerd ./pam/module/... ./pam/agent
-COMPILE_UNIT := for cgo in 0 1; do .ci/packages $$cgo ./... | GOGC=400 GOMAXPROCS=1 CGO_ENABLED=$$cgo xargs go list -tags root -test -export; done
 SEED ?= 1
 JOBS ?= $(shell nproc)
 .PHONY: $(shell sed -nE 's/^([a-z0-9-]+):.*/\1/p' Makefile)
@@ -54,13 +55,13 @@ test test-slow: export PIM_TEST_PROGRAMS = $(CURDIR)/build
 test: need-root ## run the main tests, with real hosts (without root: go test ./...)
 	@.ci/deps-compiling $(PACKAGES)
 	.ci/meanwhile 'packaging/lab/lab trees bookworm' make -s package
-	.ci/meanwhile '$(COMPILE_UNIT)' \
-	  .ci/suite "-tags lab -count=1 -parallel 8 -timeout 45m ./packaging/lab/..." "-tags root $(UNIT) ./..."
+	.ci/suite "-tags lab -count=1 -parallel 8 -timeout 45m ./packaging/lab/..." "-tags root $(UNIT) ./..."
 test-more: test-slow test-slow-lab ## run test-slow and test-slow-lab
-test-slow: need-root slow-deps build ## run the rest of CI: upgrades from old releases, browsers, the race detector, slow tests
-	@.ci/suite "-only slow,browser -tags root,slow,browser -count=1 ./packaging/test/compat $(UNIT) -timeout 60m ./..." \
+test-slow: need-root slow-deps build ## run the longer tests: upgrades from old releases, browsers, the race detector, more real hosts
+	@.ci/suite "-only medium -tags lab,medium -count=1 -parallel 6 -timeout 45m ./packaging/lab" \
+	  "-only slow,browser -tags root,slow,browser -count=1 ./packaging/test/compat $(UNIT) -timeout 60m ./..." \
 	  "-only datarace -tags slow,datarace $(RACE) ./cluster/clustertest -seeds 1"
-test-slow-lab: need-root slow-deps ## run the slow tests on real hosts, for which CI has no time on a slow machine
+test-slow-lab: need-root slow-deps ## run the slowest tests on real hosts
 	@.ci/meanwhile 'packaging/lab/lab trees bookworm trixie directory cloud' \
 	  .ci/suite "-only slow -tags lab,slow,browser -count=1 -parallel 4 -timeout 90m ./packaging/lab"
 slow-deps: deps
@@ -73,11 +74,12 @@ unit: need-root deps ## run the part of make test that boots no machines (still 
 lab-test: need-root deps ## run tests on real machines (RUN=Name selects; TAGS=soak or platforms adds those)
 	@.ci/suite "-tags lab,slow,$(TAGS) -count=1 -parallel 5 -timeout 60m -run $(or $(RUN),.) ./packaging/lab/..."
 test-platforms: export LAB_SHORTCUTS = no
-test-platforms: need-root deps ## test on other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows
+test-platforms: need-root deps ## test on Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows; and all old releases
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine in-use in-use-sudo-rs
 	.ci/suite "-only platforms -tags lab,slow,platforms -count=1 -parallel 4 -timeout 60m ./packaging/lab" \
-	  "-only platforms -tags platforms -count=1 ./cmd/pim-brokerd"
+	  "-only platforms -tags platforms -count=1 ./cmd/pim-brokerd" \
+	  "-tags root,slow,platforms -count=1 -timeout 60m ./packaging/test/compat"
 test-s3: ## test the archive against a real S3 server (WEED=path to the weed program of SeaweedFS, or MINIO=path; needs aws)
 	@.ci/suite "-only s3 -tags root,slow,s3 -count=1 ./..."
 test-opensearch: ## test the SIEM export against the server at OPENSEARCH_URL
