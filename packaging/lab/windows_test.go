@@ -108,6 +108,7 @@ func TestPlatformWindows(t *testing.T) {
 	runStep(t, "init and 300 hosts", c.setUp)
 	runStep(t, "an invitation", c.invite)
 	t.Run("everyday commands", c.everyday)
+	t.Run("access lists", c.accessLists)
 	t.Run("several commands at once", c.atOnce)
 	t.Run("the web interface", c.web)
 	t.Run("admin commands", c.administer)
@@ -189,6 +190,16 @@ func (c windowsCompany) everyday(t *testing.T) {
 	c.alice.pim(t, "cancel "+id)
 	c.alice.run(t, windowsSSH, "root@db1", "true").Refused(t)
 	c.alice.pim(t, "account logout")
+}
+
+// Wine shows the entry for Everyone in an access list as the mode's bits for others. It has no inheritance.
+func (c windowsCompany) accessLists(t *testing.T) {
+	const folders = "AppData/Local/Temp/pim-ssh AppData/Local/pim-ssh"
+	c.dave.run(t, "sh", "-c", "chmod o+rwx "+folders).Want(t, 0)
+	c.dave.pim(t, "login --setup")
+	if open := c.dave.run(t, "sh", "-c", "find "+folders+" -maxdepth 0 -perm /o=rwx").Want(t, 0).Out; open != "" {
+		t.Errorf("every account can still use:\n%s", open)
+	}
 }
 
 // atOnce has commands replace files that others are reading.

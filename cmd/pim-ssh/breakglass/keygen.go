@@ -129,6 +129,7 @@ func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, f
 	if err := cli.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
 		return "", err
 	}
+	keys.Protect(file)
 	return key, cli.WriteFile(file+".pub", fmt.Appendf(nil, "%s %s\n", key, comment), 0o644)
 }
 

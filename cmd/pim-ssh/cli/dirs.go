@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+
+	"pim-ssh/cmd/pim-ssh/keys"
 )
 
 // programDir is the folder of pim-ssh in each XDG directory.
@@ -58,6 +60,7 @@ func (e *Env) RuntimeDir() (string, error) {
 	if err := mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", fmt.Errorf("runtime directory: %w", err)
 	}
+	keys.Protect(dir)
 	return dir, e.CheckPrivate(dir)
 }
 

@@ -10,9 +10,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// isPrivate always returns true on Windows. No check is needed, because WindowsEnvironment puts the runtime directory
-// inside the user's profile folder, whose access list it inherits. In addition, ssh refuses a key file that others can
-// read.
+// isPrivate always returns true on Windows, where a mode says nothing about access. keys.Protect sets the access list
+// instead, and ssh checks it.
 func isPrivate(fs.FileInfo, int) bool { return true }
 
 // replaceProcess runs the program and then exits with its exit code, because Windows has no exec.

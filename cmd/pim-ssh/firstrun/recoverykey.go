@@ -51,6 +51,7 @@ func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType stateme
 	if err := cli.WriteFile(path+".pub", fmt.Appendf(nil, "%s %s\n", key, comment), 0o644); err != nil {
 		return "", err
 	}
+	defer keys.Protect(path)
 	return key, atomicfile.Write(path, pem.EncodeToMemory(block), 0o600)
 }
 

@@ -104,6 +104,7 @@ func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, pay
 		}
 		path = private.Name()
 		defer os.Remove(path)
+		Protect(path)
 		private.Write(k.content) // if this fails, ssh-keygen rejects the incomplete copy
 		private.Close()
 	}

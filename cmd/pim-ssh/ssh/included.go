@@ -15,6 +15,7 @@ import (
 
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
 )
 
 // includedPath returns the path of the generated file that the user's ssh_config includes. The file contains local
@@ -109,6 +110,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 
 // makePrivate keeps others out of a directory from which ssh includes files.
 func makePrivate(env *cli.Env, dir string) error {
+	keys.Protect(dir)
 	_ = os.Chmod(dir, 0o700)               // CheckPrivate catches a failure
 	if env.CheckPrivate(dir+"/.") != nil { // "/." follows dir if it is a symlink
 		return cli.Invalid("set XDG_STATE_HOME to a directory that you own, or connect with pim-ssh access ssh",

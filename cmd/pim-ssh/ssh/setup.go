@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
 )
 
 // SetupCommand is pim-ssh account setup, the older spelling of pim-ssh login --setup.
@@ -67,7 +68,7 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 		env.Term.Warn("cannot fetch the host list, so ssh will get it on your next pim-ssh request: %s", err)
 	}
 
-	keys, err := env.RuntimeDir()
+	keyDir, err := env.RuntimeDir()
 	if err != nil {
 		return err
 	}
@@ -90,11 +91,11 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 	}
 
 	if env.JSON() {
-		return env.Term.JSON(setupJSON{configPath(env), included, keys})
+		return env.Term.JSON(setupJSON{configPath(env), included, keyDir})
 	}
 	env.Term.Result("%s", configPath(env))
 	env.Term.Info("%s; for programs that do not read ssh_config, the key is in %s", works,
-		filepath.Join(keys, "ACCOUNT@HOST"))
+		filepath.Join(keyDir, "ACCOUNT@HOST"))
 	if !agent {
 		env.Term.Info("certificates are not added to the ssh-agent; if you need them there, run: pim-ssh login " +
 			"--setup --agent")
@@ -318,5 +319,6 @@ func editConfig(env *cli.Env, edit func(config string) string) (changed bool, er
 		return false, nil
 	}
 	err = cli.RewriteFile(path, []byte(after))
+	keys.Protect(path) // the new file has its directory's access list, not the old file's
 	return err == nil, err
 }

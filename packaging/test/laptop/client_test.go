@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -52,6 +53,9 @@ roles:
 // No broker runs on Windows, so these are the commands that need none.
 func TestTheClientSignsJoinsAndSetsUpSSH(t *testing.T) {
 	enterNewHome(t)
+	if runtime.GOOS == "windows" { // ssh refuses keys and configuration files that inherit this entry
+		run(t, "icacls .. /grant *S-1-1-0:(OI)(CI)M")
+	}
 	policy := os.Expand(smallPolicy, func(name string) string {
 		run(t, "pim-ssh breakglass keygen --no-passphrase "+name)
 		key, err := os.ReadFile(name + ".pub")
@@ -64,6 +68,7 @@ func TestTheClientSignsJoinsAndSetsUpSSH(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	run(t, "ssh-keygen -y -f dave")
 	run(t, "pim-ssh policy sign policy.yaml --first --yes --person dave --key ./dave --out chain")
 	run(t, "pim-ssh account join chain --key ./dave")
 	if out := run(t, "pim-ssh account setup"); strings.Contains(out, "does not read") {
