@@ -4,7 +4,8 @@
 set -euo pipefail
 ARCH=$1
 . packaging/stage/triplet.sh
-mirror=${SYSROOT_MIRROR:-http://deb.debian.org/debian}
+# Debian moves a retired release from its mirrors to its archive.
+mirrors=${SYSROOT_MIRROR:-http://deb.debian.org/debian http://archive.debian.org/debian}
 sums=$(grep "_$ARCH\.deb$" packaging/release/sysroot.sums)
 cache=$(realpath -m "${LAB_CACHE:-.cache/lab}")
 sysroot=$cache/sysroot-$ARCH-$(sha256sum <<<"$sums" | cut -c1-12)
@@ -12,12 +13,20 @@ umask 022
 
 die() { echo "make portable: $*" >&2 && exit 1; }
 
+download() { # FILE SUM TARGET
+  local mirror
+  for mirror in $mirrors; do
+    wget -q -T 20 -t 3 -O "$3" "$mirror/$1" || continue
+    sha256sum --check --status <<<"$2  $3" && return
+    echo "make portable: $mirror/$1 differs from its checksum in packaging/release/sysroot.sums" >&2
+  done
+  die "cannot download $1 from ${mirrors// / or }; set SYSROOT_MIRROR to a mirror that has Debian 11"
+}
+
 unpack() { # FOLDER
   local sum file link
   while read -r sum file; do
-    wget -q -T 20 -t 3 -O "$1/deb" "$mirror/$file" ||
-      die "cannot download $mirror/$file; if Debian 11 has left that mirror, set SYSROOT_MIRROR=http://archive.debian.org/debian"
-    sha256sum --check --status <<<"$sum  $1/deb" || die "$mirror/$file differs from its checksum in packaging/release/sysroot.sums; set SYSROOT_MIRROR to another mirror"
+    download "$file" "$sum" "$1/deb"
     dpkg-deb --extract "$1/deb" "$1"
   done <<<"$sums"
   rm -rf "$1/deb" "${1:?}/usr/share" "$1/usr/lib/$TRIPLET/gconv"
