@@ -32,8 +32,9 @@ func TestPlatformRelease(t *testing.T) {
 	first.run(t, `mkdir build && for dir in "$0"/build/linux-*; do flock "$dir/lock" cp -a "$dir" build/; done`)
 	first.follow(t, "Build")
 	second.run(t, `umask 077; mkdir -p .cache/lab; cp -a "$LAB_CACHE"/sysroot-* .cache/lab/; LAB_CACHE= make release`)
-	sums := first.run(t, "cat build/SHA256SUMS")
-	if again := second.run(t, "cat build/SHA256SUMS"); again != sums {
+	const allSums = "cd build && cat SHA256SUMS && sha256sum Packages Packages.gz Release repodata/*"
+	sums := first.run(t, allSums)
+	if again := second.run(t, allSums); again != sums {
 		t.Errorf("two builds differ:\n%s\n%s", sums, again)
 	}
 	first.follow(t, "Check and rebuild")

@@ -23,4 +23,5 @@ touch -d "@$date" index/* # dnf's index has each file's time
   mv Packages Packages.gz repodata ..
 )
 rm -rf index
-sha256sum -- *.{deb,rpm,tar.gz,zip,cdx.json} Packages Packages.gz Release repodata/* >SHA256SUMS
+# These are the files that make publish uploads. The indexes have their own checksums, in Release and repomd.xml.
+sha256sum -- *.{deb,rpm,tar.gz,zip,cdx.json} >SHA256SUMS
