@@ -114,7 +114,10 @@ var tasks = []task{
 	{in: "deploy", line: `tmux has-session -t bot`, differs: "`tmux attach`"},
 	{in: "deploy", line: `env -u TMUX_TMPDIR tmux has-session -t bot`},
 	{in: "root", line: `setpriv --reuid deploy --regid deploy --init-groups screen -dm true`, differs: "`setpriv`"},
-	{in: "root", line: `env -u SCREENDIR setpriv --reuid deploy --regid deploy --init-groups screen -dm true`},
+	{in: "root", line: `chroot --userspec=deploy / screen -dm true`, differs: "`chroot --userspec`"},
+	{in: "root", line: `start-stop-daemon -S --chuid deploy -n none -a /usr/bin/screen -- -dm true`, differs: "`start-stop-daemon --chuid`"},
+	{in: "root", line: `chroot --userspec=deploy / tmux -L own new -d true`, differs: "and tmux"},
+	{in: "root", line: `env -u SCREENDIR -u TMUX_TMPDIR chroot --userspec=deploy / sh -ec 'screen -dm true; tmux -L own new -d true'`},
 
 	// files, backups and git
 	{in: "alice", line: `sudo borg check /srv/borg/local && sudo borg prune --keep-last 1 /srv/borg/local`},
