@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -92,9 +93,14 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err := cli.WriteFile(path, []byte(text), 0o600); err != nil {
 		return "", err
 	}
-	if _, err := askSSH(ctx, "-F", path, probeHost); err != nil {
+	if err := tryInclude(ctx, filepath.Dir(path), path); err != nil {
 		os.Remove(path)
-		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh rejected the generated configuration: %v", err)
+		hint := "install OpenSSH 8.4 or later"
+		if isAboutPermissions(err) {
+			os.Remove(path + spareSuffix) // ssh would also reject the one from an earlier setup
+			hint = "set XDG_STATE_HOME to a directory where files keep their owner and mode, or connect with pim-ssh access ssh"
+		}
+		return "", cli.Invalid(hint, "ssh rejected the generated configuration: %v", err)
 	}
 
 	// The rest of this function writes the two backups (see spareSuffix). They depend on the cmp shell command below,
@@ -106,6 +112,22 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	spare := writtenBySetup + matchBlock(strings.Replace(criteria, `exec "`, unlessIntact, 1), options)
 	return path, errors.Join(cli.WriteFile(path+copySuffix, []byte(text), 0o600),
 		cli.WriteFile(path+spareSuffix, []byte(spare), 0o600))
+}
+
+// tryInclude returns an error if ssh rejects the configuration file at path, which may be missing. It includes the file
+// from a temporary one in dir, because ssh does not check the owner and permissions of a file that -F names.
+func tryInclude(ctx context.Context, dir, path string) error {
+	outer := filepath.Join(dir, "try-"+strconv.Itoa(os.Getpid()))
+	if err := cli.WriteFile(outer, []byte("Include "+quotePath(path)+"\n"), 0o600); err != nil {
+		return err
+	}
+	defer os.Remove(outer)
+	_, err := askSSH(ctx, "-F", outer, probeHost)
+	return err
+}
+
+func isAboutPermissions(err error) bool {
+	return strings.Contains(err.Error(), "Bad owner or permissions")
 }
 
 // makePrivate keeps others out of a directory from which ssh includes files.

@@ -1,6 +1,7 @@
 package ssh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -85,6 +86,10 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 		return err
 	}
 	works := "ssh now uses your grants"
+	if err := tryInclude(ctx, filepath.Dir(included), configPath(env)); err != nil {
+		env.Term.Warn("ssh cannot read %s: %s; try: %s", configPath(env), err, configHint(err))
+		works = "once it can read that file, ssh uses your grants"
+	}
 	if err := checkShell(ctx, env); err != nil {
 		env.Term.Warn("%s; set SHELL=/bin/sh for ssh, or connect to enrolled hosts with pim-ssh access ssh", err)
 		works = "with a working SHELL, ssh uses your grants"
@@ -104,7 +109,7 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 }
 
 // addInclude adds an Include line for our generated file to the user's ssh_config, unless the user has written one by
-// hand.
+// hand. If ssh accepted the file before and rejects it afterwards, the edit is undone.
 //
 // If ssh already reads the generated file, it is not an error if ssh_config cannot be edited. Setup therefore works
 // with a read-only ssh_config. That holds even if ssh_config includes only the file from release 0.2.0, because that
@@ -127,8 +132,9 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 		return err
 	}
 	isRead := settings.shows(included)
+	wasAccepted := tryInclude(ctx, filepath.Dir(included), configPath(env)) == nil
 
-	changed, err := editConfig(env, func(config string) string {
+	undo, err := editConfig(env, func(config string) string {
 		if isRead && !includeLines().MatchString(config) {
 			return config
 		}
@@ -138,10 +144,15 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	case err != nil && !isRead:
 		return cli.Invalid("add two lines to the end of your ssh_config yourself: Host *, and Include "+ours+
 			"; then run: pim-ssh login --setup", "%v", err)
-	case changed:
-		return os.RemoveAll(former)
+	case undo == nil:
+		return nil
 	}
-	return nil
+
+	if err := tryInclude(ctx, filepath.Dir(included), configPath(env)); err != nil && wasAccepted {
+		return cmp.Or(undo(), cli.Invalid("fix what ssh reports, or connect with pim-ssh access ssh",
+			"ssh rejected %s after the Include was added, so the change was undone: %v", configPath(env), err))
+	}
+	return os.RemoveAll(former)
 }
 
 // shows reports whether ssh has read our generated ssh_config, whose path is in the included argument. s must be the
@@ -168,17 +179,24 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 	}
 	settings, err := askSSH(ctx, "-F", configPath(env), probeHost)
 	if err != nil {
-		hint := "fix the file, and save it as UTF-8"
-		if strings.Contains(err.Error(), "usekeychain") {
-			hint = "only Apple's ssh knows UseKeychain, so make this the file's first line: IgnoreUnknown UseKeychain"
-		}
-		return nil, cli.Invalid(hint, "ssh cannot read %s: %v", configPath(env), err)
+		return nil, cli.Invalid(configHint(err), "ssh cannot read %s: %v", configPath(env), err)
 	}
 	if settings.first("stricthostkeychecking") == "false" && setupNeedsHostKeyFile(env) {
 		env.Term.Warn("StrictHostKeyChecking no in your ssh_config overrides pim-ssh, so ssh accepts any host key, " +
 			"even for enrolled hosts; restrict that setting to other hosts")
 	}
 	return settings, nil
+}
+
+// configHint says how to fix an ssh_config that ssh has rejected with err.
+func configHint(err error) string {
+	switch {
+	case isAboutPermissions(err):
+		return "make sure that you own the file that ssh names, and that nobody else can write to it"
+	case strings.Contains(err.Error(), "usekeychain"):
+		return "only Apple's ssh knows UseKeychain, so make this the file's first line: IgnoreUnknown UseKeychain"
+	}
+	return "fix the file, and save it as UTF-8"
 }
 
 // removedJSON is what `setup --remove --json` prints.
@@ -302,23 +320,33 @@ func withInclude(config, file string, dropped ...string) string {
 	return withLast(config, includeComment+"\nHost *\n\tInclude "+strings.Join(files, " ")+"\n")
 }
 
-// editConfig changes the user's ssh_config, and reports whether it wrote the file.
-func editConfig(env *cli.Env, edit func(config string) string) (changed bool, err error) {
+// editConfig changes the user's ssh_config. It returns a function that undoes the change, or nil if it wrote nothing.
+func editConfig(env *cli.Env, edit func(config string) string) (undo func() error, err error) {
 	if err := env.CheckOwnHome(); err != nil {
-		return false, err
+		return nil, err
 	}
 
 	path := configPath(env)
 	before, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, err
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !isNew {
+		return nil, err
 	}
 
 	after := edit(string(before))
 	if after == string(before) {
-		return false, nil
+		return nil, nil
 	}
-	err = cli.RewriteFile(path, []byte(after))
-	keys.Protect(path) // the new file has its directory's access list, not the old file's
-	return err == nil, err
+	if err := writeUserConfig(path, []byte(after)); err != nil {
+		return nil, err
+	}
+	if isNew {
+		return func() error { return os.Remove(path) }, nil
+	}
+	return func() error { return writeUserConfig(path, before) }, nil
+}
+
+func writeUserConfig(path string, text []byte) error {
+	defer keys.Protect(path) // the new file has its directory's access list, not the old file's
+	return cli.RewriteFile(path, text)
 }
