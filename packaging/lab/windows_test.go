@@ -192,7 +192,8 @@ func (c windowsCompany) everyday(t *testing.T) {
 	c.alice.pim(t, "account logout")
 }
 
-// Wine shows the entry for Everyone in an access list as the mode's bits for others. It has no inheritance.
+// Wine stores the entry for Everyone in an access list as the mode's bits for others. It cannot show that a list is
+// protected, because it always adds the parent's entries.
 func (c windowsCompany) accessLists(t *testing.T) {
 	const folders = "AppData/Local/Temp/pim-ssh AppData/Local/pim-ssh"
 	c.dave.run(t, "sh", "-c", "chmod o+rwx "+folders).Want(t, 0)
@@ -251,5 +252,8 @@ func (c windowsCompany) administer(t *testing.T) {
 	} {
 		c.dave.pim(t, line)
 	}
-	c.dave.run(t, windowsSSH, "-i", c.dave.profile+"/AppData/Roaming/pim-ssh/recovery-key", "breakglass@db1", "sudo true").Want(t, 0)
+
+	recoveryKey := c.dave.profile + "/AppData/Roaming/pim-ssh/recovery-key"
+	c.dave.run(t, "chmod", "g=", recoveryKey).Want(t, 0) // Wine stores the user's entry in an access list as the group's bits too
+	c.dave.run(t, windowsSSH, "-i", recoveryKey, "breakglass@db1", "sudo true").Want(t, 0)
 }
