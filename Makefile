@@ -12,7 +12,7 @@ PACKAGES := $(LAB_PACKAGES) procps strace libssl-dev sudo openssh-server shellch
 BROWSER_PACKAGES := chromium fonts-dejavu-core fonts-inter
 RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-c
 PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu-system-x86 podman runc
-VERSION := 0.6.0
+VERSION := 0.7.0
 # Tests then share compiled packages with the programs that they build. Both are linked without debug information.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false $(NO_INLINING)
 # Our packages compile a third faster without inlining. What is installed, released or measured keeps it.
