@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -29,11 +30,27 @@ var releases = []release{
 	{"0.3.0", "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b", 6},
 	{"0.4.0", "3b8fb2f8a6eb48abfd3b57e16787ad1001878815", 7},
 	{"0.5.0", "3e2a8fdb37b2710aae51ee7313226c9fa3993026", 8},
+	{"0.6.0", "13766789ccfd53197178f404c87c25b3363ab76a", 9},
 }
 
-// forEach runs a parallel subtest for each of the releases.
+// testsEveryRelease is set by the build tag platforms.
+var testsEveryRelease bool
+
+// tested returns those of some releases that this run builds. Without the tag platforms, it builds only the oldest and the
+// newest of all releases, so a test that needs another one must have that tag.
+func tested(some []release) []release {
+	return slices.DeleteFunc(slices.Clone(some), func(r release) bool {
+		return !testsEveryRelease && r != releases[0] && r != releases[len(releases)-1]
+	})
+}
+
+// forEach runs a parallel subtest for each of the releases that this run builds.
 func forEach(t *testing.T, releases []release, test func(*testing.T, release)) {
 	t.Parallel()
+	releases = tested(releases)
+	if len(releases) == 0 {
+		t.Fatal("this test needs a release that only the build tag platforms builds: give its file that tag")
+	}
 	for _, r := range releases {
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()

@@ -22,7 +22,7 @@ func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
 func verifyArchiveOf(t *testing.T, last release) {
 	old := last.build(t)
 	today := currentBuild(t)
-	l, grants := newDeploymentOfEveryRelease(t, releases[:slices.Index(releases, last)+1])
+	l, grants := newDeploymentOfEveryRelease(t, tested(releases[:slices.Index(releases, last)+1]))
 	dave := l.people["dave"]
 	frank := l.people["frank"]
 	folders := []evidence{l.writeCompleteEvidence(old, "before-the-drop")}
@@ -89,16 +89,18 @@ func newDeploymentOfEveryRelease(t *testing.T, releases []release) (l *usedDeplo
 			}
 			l.machines["db1"].stop(t)
 			l.machines["db1"].runAgent(b)
-			dave.mustRun(b, 0, "cluster", "rules", strconv.Itoa(r.rules), "--yes")
+		}
+		for rules := l.release.rules + 1; rules <= r.rules; rules++ {
+			dave.mustRun(b, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
+			if rules == 6 { // from rules 7 on, brokers would keep their events for another week
+				l.addArchive(b)
+			}
 		}
 		l.ask(b, r.version, "alice", "db-admin@db1", "--for", "1h")
 		l.approve(b, r.version, "bob")
 		l.awaitOpen("db1", r.version)
 		dave.mustRun(b, 0, "revoke", "g-"+l.stems[r.version], "--why", "it is done")
 		l.awaitEvent(b, r.version, "HostReported")
-		if r.rules == 6 { // from rules 7 on, brokers would keep their events for another week
-			l.addArchive(b)
-		}
 		l.release = r
 		grants = append(grants, r.version)
 	}

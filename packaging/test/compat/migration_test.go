@@ -64,7 +64,7 @@ type migration struct {
 func TestMigrationLosesNothing(t *testing.T) {
 	t.Parallel()
 	today := currentBuild(t)
-	for _, r := range releases {
+	for _, r := range tested(releases) {
 		if r.rules >= compressingRules {
 			continue
 		}

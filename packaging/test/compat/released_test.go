@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -58,14 +59,14 @@ func upgradeFrom(t *testing.T, r release) {
 	l.readEverything(today).wantAll(t, before, "under newer rules")
 	l.upgradeHosts(today)
 	l.useReleasedClient(old)
-	if r.rules >= 8 {
+	if r.rules >= 8 && r.rules < event.Rules {
 		l.auditWithReleasedClient(old)
 	}
 	if r.rules >= 6 {
 		l.rollBackHost(old, today)
 	}
 	l.continueRequests(today)
-	if r == clientReleases[0] {
+	if r == clientReleases[0] || r == releases[len(releases)-1] {
 		l.runJob()
 	}
 	l.readOldFiles(old, today)
@@ -79,6 +80,9 @@ func upgradeFrom(t *testing.T, r release) {
 	}
 	if r.rules >= 8 {
 		l.continueRules8(today)
+	}
+	if r.rules >= 9 {
+		l.continueRules9(today)
 	}
 	l.wantNoFailedGrant(today, "with upgraded hosts")
 	l.restoreOldBackup(today)
@@ -107,8 +111,8 @@ func (l *usedDeployment) useReleasedClient(old build) {
 	l.people["erin"].mustRun(old, 6, "cert", "g-"+l.stems[what])
 }
 
-// auditWithReleasedClient checks what upgrading.md says about 0.5.0 under newer rules. Searches keep working, and each
-// command that replays the audit log names the cause of its failure.
+// auditWithReleasedClient checks what upgrading.md says about 0.5.0 and later under newer rules. Searches keep working,
+// and each command that replays the audit log names the cause of its failure.
 func (l *usedDeployment) auditWithReleasedClient(old build) {
 	l.t.Helper()
 	frank := l.people["frank"]

@@ -66,6 +66,9 @@ func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	if r.rules >= 8 {
 		l.useRules8(b)
 	}
+	if r.rules >= 9 {
+		l.useRules9(b)
+	}
 	l.backup = l.backUp(b, "last")
 	l.awaitHostChecks(b)
 	return l

@@ -1,0 +1,5 @@
+//go:build root && slow && platforms
+
+package compat
+
+func init() { testsEveryRelease = true }
