@@ -23,7 +23,7 @@
 //
 // If the environment variable PIM_SSH_PROXY names an HTTP proxy, all connections to brokers go through it.
 //
-// This is the only package with a compatibility promise. It covers every name that 0.5.0 exported here, with the types
+// This is the only package with a compatibility promise. It covers every name that 0.6.0 exported here, with the types
 // that those expose, and the later names that packaging/test/compat/testdata/promised lists.
 //
 // The module path is pim-ssh, which no proxy serves, so a program's go.mod must point to a copy of this repository:

@@ -12,9 +12,9 @@ import (
 	"pim-ssh/packaging/test/testcache"
 )
 
-// clientReleases are the releases of which every name in broker/client is promised: 0.2.0 to 0.5.0. A later name is
+// clientReleases are the releases of which every name in broker/client is promised: 0.2.0 to 0.6.0. A later name is
 // promised only if testdata/promised lists it. testdata/job was written against the first of these releases.
-var clientReleases = releases[1:5]
+var clientReleases = releases[1:6]
 
 // TestReleasedClientAPIBuilds compiles a file that spells every name of a released broker/client, and of the types
 // that its calls take and return. It compiles against that release too, so the file asks for nothing more.

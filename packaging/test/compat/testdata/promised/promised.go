@@ -1,4 +1,4 @@
-// Package promised lists the names that joined the compatibility promise of broker/client after 0.5.0. Add a name, with
+// Package promised lists the names that joined the compatibility promise of broker/client after 0.6.0. Add a name, with
 // its full type, only if programs outside this repository need it. Never change or remove a released line.
 package promised
 
