@@ -1,4 +1,4 @@
-//go:build lab && slow
+//go:build lab && slow && platforms
 
 package lab
 
@@ -10,15 +10,13 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-const forkRunbook = "The policy has forked"
-
 // forkedLab is a deployment whose policy forks.
 type forkedLab struct{ *guideReader }
 
 // In 0.5.0, two simultaneous changes locked every host. The upgrade and the runbook let users in again.
 func TestHostsRecoverFromAFork(t *testing.T) {
 	parallel(t)
-	f := forkedLab{newGuideReader(t, upRelease(t, release050).Lab)}
+	f := forkedLab{newGuideReader(t, upRelease(t, release050.commit).Lab)}
 	f.addSecondSteward(t)
 	f.Exec(t, "desk", "sh", "-ec", `install -D -o dave -m 600 /root/custodians/c1 /media/usb/c1
 		install -D -o dave -m 600 /root/custodians/c2 /media/usb2/c2`).Want(t, 0)

@@ -17,6 +17,8 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
+const forkRunbook = "The policy has forked"
+
 // runbooks is a deployment like that of deploy/production.md, to which everything in the operators' guides happens.
 type runbooks struct {
 	*guideReader

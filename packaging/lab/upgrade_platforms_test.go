@@ -17,54 +17,79 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
+var release050 = release{"0.5.0", "3e2a8fdb37b2710aae51ee7313226c9fa3993026", 8}
+
+// This is TestADeploymentUpgradesInPlace for the releases between the oldest and the newest.
+func TestADeploymentOfAMiddleReleaseUpgradesInPlace(t *testing.T) {
+	parallel(t)
+	for _, from := range []release{release050} {
+		t.Run(from.version, func(t *testing.T) { upgradeInPlace(t, from) })
+	}
+}
+
 const (
-	// client050 is a copy of pim-ssh on desk that the upgrade does not replace.
-	client050 = "/opt/0.5.0/pim-ssh"
+	// oldClient is a copy of pim-ssh on desk that the upgrade does not replace.
+	oldClient = "/opt/old/pim-ssh"
 
 	// upgradeDelay is stewards.delay. The upgrade must fit into it, even on a busy machine.
 	upgradeDelay = 3 * time.Minute
 )
 
-// productionUpgrade is a lab that 0.5.0 set up, with three brokers and an identity provider. The stewards are carol, dave
-// and gwen. The host web1 and the user alice keep 0.5.0 for as long as they can.
+// productionUpgrade is a lab that a release set up, with three brokers and an identity provider. The stewards are carol, dave
+// and gwen. The host web1 and the user alice keep that release for as long as they can.
 type productionUpgrade struct {
 	newDeployment
-	debs      map[string]string // of this release
+	from      release
+	debs      map[string]string // of this checkout
 	backupKey string
 
 	session         *labtest.Session // of the SSO user zoe, on db1
 	sessionGrant    string
 	pendingRequest  string // of erin
 	waitingRevision int    // it makes mallory eligible for db-admin and web-deploy
-	announcedEffect string // the time that 0.5.0 showed to stewards
+	announcedEffect string // the time that the old release showed to stewards
 	earliestEffect  time.Time
 }
 
-// A deployment with everything that the doctor of 0.5.0 recommends is upgraded as operate/upgrading.md says, with an open
+// A deployment with everything that its release's doctor recommends is upgraded as operate/upgrading.md says, with an open
 // session, a pending request and a waiting revision.
 func TestAProductionDeploymentUpgradesInPlace(t *testing.T) {
 	labtest.InstallTrees(t, "directory")
 	parallel(t)
-	u := &productionUpgrade{debs: packages(t)}
-	source := packageRelease(t, release050)
+	origins := []release{newestRelease}
+	if newestRelease.rules == brokerevent.Rules { // only an older release has rules to switch from
+		origins = append(origins, release050)
+	}
+	for _, from := range origins {
+		t.Run(from.version, func(t *testing.T) { upgradeProduction(t, from) })
+	}
+}
+
+func upgradeProduction(t *testing.T, from release) {
+	u := &productionUpgrade{from: from, debs: packages(t)}
+	source := packageRelease(t, from.commit)
 	copySystems(t, source, "bookworm", "directory")
 	u.Lab = labtest.UpFrom(t, source, "--brokers", "3", "--directory")
 
-	runStep(t, "follow the advice of 0.5.0", u.followAdvice)
-	runStep(t, "its doctor finds nothing missing", func(t *testing.T) { u.wantNothingMissing(t, client050) })
+	runStep(t, "follow the advice of the old release", u.followAdvice)
+	runStep(t, "its doctor finds nothing missing", func(t *testing.T) { u.wantNothingMissing(t, oldClient) })
 	u.openSession(t) // in a subtest, it would end with that subtest
 	runStep(t, "leave a request and a revision waiting", u.leaveWaiting)
 	runStep(t, "upgrade the brokers", u.upgradeBrokers)
-	runStep(t, "0.5.0 works with the new brokers", u.wantOldReleaseWorks)
+	runStep(t, "the old release works with the new brokers", u.wantOldReleaseWorks)
 	runStep(t, "upgrade db1 and the clients", u.upgradeHostAndClients)
-	runStep(t, "switch to the newest rules", u.switchRules)
-	runStep(t, "0.5.0 works under the newest rules", u.wantOldReleaseWorks)
+	if u.switchesRules() {
+		runStep(t, "switch to the newest rules", u.switchRules)
+		runStep(t, "the old release works under the newest rules", u.wantOldReleaseWorks)
+	}
 	runStep(t, "the revision takes effect after its delay", u.awaitRevision)
 	runStep(t, "the request is granted", u.grantPendingRequest)
 	runStep(t, "upgrade web1 and alice", u.upgradeTheRest)
 	runStep(t, "the session ends when it is revoked", u.revokeSession)
 	runStep(t, "the upgrade raised no false alert", u.checkAlerts)
 }
+
+func (u *productionUpgrade) switchesRules() bool { return u.from.rules < brokerevent.Rules }
 
 // typeAs runs a command on a terminal, where it can ask for confirmation and for the PIN of a security key.
 func (u *productionUpgrade) typeAs(t *testing.T, user, line string) string {
@@ -81,9 +106,9 @@ func (u *productionUpgrade) setPolicy(t *testing.T, settings string) string {
 
 // followAdvice adds what the lab lacks. It already has three brokers, three custodians and SSO.
 func (u *productionUpgrade) followAdvice(t *testing.T) {
-	u.Exec(t, "desk", "install", "-D", "/usr/bin/pim-ssh", client050).Want(t, 0)
-	wantSaid(t, u.As(t, "alice", client050, "version").Want(t, 0), "0.5.0")
-	u.As(t, "alice", client050, "account", "setup").Want(t, 0)
+	u.Exec(t, "desk", "install", "-D", "/usr/bin/pim-ssh", oldClient).Want(t, 0)
+	wantSaid(t, u.As(t, "alice", oldClient, "version").Want(t, 0), u.from.version)
+	u.As(t, "alice", oldClient, "account", "setup").Want(t, 0)
 	u.plugInSecurityKeys(t)
 	u.revise(t, "dave: {", "dave: {subjects: {corp: none}, ", "alice: {", "alice: {subjects: {corp: none}, ",
 		"mallory: {", "mallory: {subjects: {corp: none}, ",
@@ -129,7 +154,7 @@ func (u *productionUpgrade) addNotifications(t *testing.T) {
 		u.Put(t, broker, "/usr/local/bin/chat", 0o755, []byte(chatServer))
 		u.Exec(t, broker, "sh", "-ec", `systemd-run systemd-socket-activate --accept --inetd -l 127.0.0.1:8080 /usr/local/bin/chat
 			pim-brokerd add-notify chat generic+http://127.0.0.1:8080/`).Want(t, 0)
-		u.awaitBroker(t, broker, "0.5.0")
+		u.awaitBroker(t, broker, u.from.version)
 	}
 	u.typeAs(t, "dave", "pim-ssh alerts notify test")
 }
@@ -236,11 +261,11 @@ func (u *productionUpgrade) wantAllThreeUnchanged(t *testing.T) {
 	request.Want(t, 4)
 }
 
-// install upgrades packages of 0.5.0 on a machine.
+// install upgrades packages of the old release on a machine.
 func (u *productionUpgrade) install(t *testing.T, machine string, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		wantSaid(t, u.Exec(t, machine, "dpkg-query", "--show", name).Want(t, 0), "0.5.0")
+		wantSaid(t, u.Exec(t, machine, "dpkg-query", "--show", name).Want(t, 0), u.from.version)
 		u.Put(t, machine, "/root/"+name+".deb", 0o644, read(t, u.debs[name]))
 	}
 	u.Exec(t, machine, "sh", "-c", "apt install --yes /root/*.deb").Want(t, 0)
@@ -266,20 +291,20 @@ func (u *productionUpgrade) upgradeBrokers(t *testing.T) {
 	}
 }
 
-// wantOldReleaseWorks takes a grant on web1 from its request to its revocation, with only the client of 0.5.0.
+// wantOldReleaseWorks takes a grant on web1 from its request to its revocation, with only the old client.
 func (u *productionUpgrade) wantOldReleaseWorks(t *testing.T) {
-	u.awaitOutput(t, client050+" host list", "web1", "0.5.0", "ready")
-	got := u.As(t, "alice", client050, "request", "web-deploy@web1", "--why", t.Name(), "--no-wait", "--quiet").Want(t, 0)
+	u.awaitOutput(t, oldClient+" host list", "web1", u.from.version, "ready")
+	got := u.As(t, "alice", oldClient, "request", "web-deploy@web1", "--why", t.Name(), "--no-wait", "--quiet").Want(t, 0)
 	request := strings.TrimSpace(got.Out)
-	u.As(t, "xavier", client050, "approve", "--yes", request).Want(t, 0)
+	u.As(t, "xavier", oldClient, "approve", "--yes", request).Want(t, 0)
 	u.awaitLogin(t, "alice", "deploy@web1")
-	u.typeAs(t, "dave", client050+" revoke --why enough "+grantOf(request))
+	u.typeAs(t, "dave", oldClient+" revoke --why enough "+grantOf(request))
 	u.ssh(t, "alice", "deploy@web1", "true").Want(t, 255)
 
 	for _, command := range []string{"status", "inbox", "alerts", "cluster status", "policy log", "show " + request} {
-		u.As(t, "dave", "sh", "-c", client050+" "+command).Want(t, 0)
+		u.As(t, "dave", "sh", "-c", oldClient+" "+command).Want(t, 0)
 	}
-	u.wantNothingMissing(t, client050)
+	u.wantNothingMissing(t, oldClient)
 }
 
 func (u *productionUpgrade) upgradeHost(t *testing.T, host string) {
@@ -293,25 +318,26 @@ func (u *productionUpgrade) upgradeHostAndClients(t *testing.T) {
 	u.upgradeHost(t, "db1")
 	u.awaitLogin(t, "zoe", "postgres@db1")
 	u.install(t, "desk", "pim-ssh")
-	u.awaitLogin(t, "zoe", "postgres@db1") // with the certificate and the ssh_config that 0.5.0 saved
+	u.awaitLogin(t, "zoe", "postgres@db1") // with the certificate and the ssh_config that the old release saved
 	for _, user := range []string{"zoe", "erin", "mallory"} {
 		u.pim(t, user, "account", "setup").Want(t, 0)
 	}
 	u.wantAllThreeUnchanged(t)
 }
 
-// switchRules also checks that 0.5.0 verifies and backs up the audit log until the switch, and refuses to afterwards.
+// switchRules also checks that the old client verifies and backs up the audit log until the switch, and refuses to afterwards.
 func (u *productionUpgrade) switchRules(t *testing.T) {
 	readers := map[string]string{
-		"frank": client050 + " audit verify",
-		"dave":  client050 + " cluster backup backups --to " + u.backupKey,
+		"frank": oldClient + " audit verify",
+		"dave":  oldClient + " cluster backup backups --to " + u.backupKey,
 	}
 	for user, command := range readers {
 		u.typeAs(t, user, command)
 	}
-	wantSaid(t, u.pim(t, "dave", "cluster", "rules").Want(t, 0), "pim-ssh cluster rules 9")
-	u.start(t, "dave$", "pim-ssh cluster rules 9").finish(t).await(t, "an older pim-ssh can no longer verify or back up")
-	for rules := 10; rules <= brokerevent.Rules; rules++ {
+	raise := fmt.Sprintf("pim-ssh cluster rules %d", u.from.rules+1)
+	wantSaid(t, u.pim(t, "dave", "cluster", "rules").Want(t, 0), raise)
+	u.start(t, "dave$", raise).finish(t).await(t, "an older pim-ssh can no longer verify or back up")
+	for rules := u.from.rules + 2; rules <= brokerevent.Rules; rules++ {
 		u.typeAs(t, "dave", fmt.Sprintf("pim-ssh cluster rules %d", rules))
 	}
 	u.wantAllThreeUnchanged(t)
@@ -373,10 +399,14 @@ func (u *productionUpgrade) checkAlerts(t *testing.T) {
 			t.Errorf("unexpected alert: %s", alert)
 		}
 	}
+	lastAlert := fmt.Sprintf("revision %d", u.waitingRevision)
+	if u.switchesRules() {
+		lastAlert = fmt.Sprintf("rules version to %d", u.from.rules+1)
+	}
 	hasNotified := func(broker string) bool {
-		return u.Exec(t, broker, "grep", "-q", "rules version to 9", "/run/chat").Code == 0
+		return u.Exec(t, broker, "grep", "-q", lastAlert, "/run/chat").Code == 0
 	}
 	if !slices.ContainsFunc([]string{"b1", "b2", "b3"}, hasNotified) {
-		t.Error("no broker sent the alert about rules 9 to the destination that 0.5.0 set up")
+		t.Errorf("no broker sent an alert with %q to the destination that the old release set up", lastAlert)
 	}
 }

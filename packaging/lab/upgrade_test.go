@@ -13,9 +13,16 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-const (
-	release030 = "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b"
-	release050 = "3e2a8fdb37b2710aae51ee7313226c9fa3993026"
+// release is a released version, with the newest rules that it knows.
+type release struct {
+	version, commit string
+	rules           int
+}
+
+// Each release takes minutes to build, so a test that needs one between these two has the build tag platforms.
+var (
+	oldestRelease = release{"0.3.0", "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b", 6} // that these tests can set up
+	newestRelease = release{"0.6.0", "13766789ccfd53197178f404c87c25b3363ab76a", 9}
 )
 
 // packageRelease returns the source tree of a commit, with its packages in build/.
@@ -63,12 +70,13 @@ func (s fullLab) upgradePackages(t *testing.T, machine, from string, names ...st
 // A deployment that a release set up is upgraded in the documented order, with an open ssh session and a pending request.
 func TestADeploymentUpgradesInPlace(t *testing.T) {
 	parallel(t)
-	t.Run("0.3.0", func(t *testing.T) { upgradeInPlace(t, release030, "0.3.0", 6) })
-	t.Run("0.5.0", func(t *testing.T) { upgradeInPlace(t, release050, "0.5.0", 8) })
+	for _, from := range []release{oldestRelease, newestRelease} {
+		t.Run(from.version, func(t *testing.T) { upgradeInPlace(t, from) })
+	}
 }
 
-func upgradeInPlace(t *testing.T, commit, version string, rules int) {
-	s := upRelease(t, commit, "--brokers", "3")
+func upgradeInPlace(t *testing.T, from release) {
+	s := upRelease(t, from.commit, "--brokers", "3")
 	awaitLogin := func(person string) {
 		wait.Within(t, person+"'s login", timeout, func() bool { return s.ssh(t, person, "postgres@db1", "true").Code == 0 })
 	}
@@ -83,7 +91,7 @@ func upgradeInPlace(t *testing.T, commit, version string, rules int) {
 	pending := s.ask(t, "erin", "db-admin@db1", "20m")
 
 	for _, machine := range []string{"b1", "b2", "b3"} {
-		s.upgradePackages(t, machine, version, "pim-ssh-broker")
+		s.upgradePackages(t, machine, from.version, "pim-ssh-broker")
 		wait.Within(t, machine, timeout, func() bool {
 			return s.As(t, "dave", "env", "PIM_SSH_BROKER="+machine+":7443", "pim-ssh", "whoami").Code == 0
 		})
@@ -94,11 +102,11 @@ func upgradeInPlace(t *testing.T, commit, version string, rules int) {
 	s.pim(t, "erin", "return", byOldClient).Want(t, 0)
 
 	for _, host := range []string{"db1", "web1"} {
-		s.upgradePackages(t, host, version, "pim-ssh-host", "pim-ssh")
+		s.upgradePackages(t, host, from.version, "pim-ssh-host", "pim-ssh")
 	}
-	s.upgradePackages(t, "desk", version, "pim-ssh")
+	s.upgradePackages(t, "desk", from.version, "pim-ssh")
 	awaitLogin("alice") // with the hosts, the certificate and the ssh_config that the release saved
-	for next := rules + 1; next <= brokerevent.Rules; next++ {
+	for next := from.rules + 1; next <= brokerevent.Rules; next++ {
 		s.pim(t, "dave", "cluster", "rules", strconv.Itoa(next), "--yes").Want(t, 0)
 	}
 	s.approve(t, pending, "bob")
