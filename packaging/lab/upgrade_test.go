@@ -33,8 +33,9 @@ func packageRelease(t *testing.T, commit string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(source) })
-	tool(t, "bash", "-ec", `git -c safe.directory='*' -C "$0" archive "$1" | tar -xC "$2"; SOURCE_DATE_EPOCH=1 COMMIT=$1 make -s -C "$2" package`,
-		top, commit, source)
+	// With our GOFLAGS, it shares compiled packages with the other tests that build this release.
+	tool(t, "bash", "-ec", `git -c safe.directory='*' -C "$0" archive "$1" | tar -xC "$2"
+		SOURCE_DATE_EPOCH=1 COMMIT=$1 make -s -C "$2" package ${GOFLAGS:+"GOFLAGS=$GOFLAGS"}`, top, commit, source)
 	return source
 }
 
