@@ -80,6 +80,8 @@ test-platforms: need-root deps ## test on Debian 11 and testing, sudo-rs, RHEL's
 	.ci/suite "-only platforms -tags lab,slow,platforms -count=1 -parallel 4 -timeout 60m ./packaging/lab" \
 	  "-only platforms -tags platforms -count=1 ./cmd/pim-brokerd" \
 	  "-tags root,slow,platforms -count=1 -timeout 60m ./packaging/test/compat"
+test-machine: ## install, test and remove pim-ssh on this machine, which must be a throwaway VM (DISPOSABLE=yes; PACKAGE_DIR skips the build)
+	@VERSION=$(VERSION) packaging/test/machine/run.sh
 test-s3: ## test the archive against a real S3 server (WEED=path to the weed program of SeaweedFS, or MINIO=path; needs aws)
 	@.ci/suite "-only s3 -tags root,slow,s3 -count=1 ./..."
 test-opensearch: ## test the SIEM export against the server at OPENSEARCH_URL
