@@ -3,11 +3,14 @@ name: release
 on:
   push:
     tags: ["v*"]
-permissions:
-  contents: write
+permissions: {}
 jobs:
   release:
     runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    outputs:
+      checksums: ${{ steps.checksums.outputs.base64 }}
     container: golang:1.26-bookworm # releases are built on Debian 12
     steps:
       - uses: actions/checkout@v5
@@ -22,3 +25,20 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
+      - id: checksums
+        run: echo "base64=$(base64 -w 0 build/SHA256SUMS)" >>"$GITHUB_OUTPUT"
+  # This is a job of its own, after the release is published, so that no failure of it can hold up a release.
+  attest:
+    needs: release
+    runs-on: ubuntu-24.04
+    permissions:
+      id-token: write
+      attestations: write
+      artifact-metadata: write
+    steps:
+      - run: base64 -d <<<"$CHECKSUMS" >SHA256SUMS
+        env:
+          CHECKSUMS: ${{ needs.release.outputs.checksums }}
+      - uses: actions/attest@v4
+        with:
+          subject-checksums: SHA256SUMS

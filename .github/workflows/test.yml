@@ -1,4 +1,4 @@
-# The tests that need no root, the trial on macOS, and the client on Windows.
+# The tests with and without root, the packages on Ubuntu, the trial on macOS, and the client on Windows.
 name: test
 on:
   push:
@@ -7,7 +7,29 @@ on:
 permissions:
   contents: read
 jobs:
-  linux:
+  root:
+    uses: ./.github/workflows/debian.yml
+    with:
+      target: test
+  machine:
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [ubuntu-22.04, ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false # root builds, with caches of its own
+      # Everything runs in one sudo, because enforcing cancels the runner's sudo rule.
+      - run: sudo env "PATH=$PATH" sh -ec 'packaging/test/machine/prepare-runner.sh; make test-machine DISPOSABLE=yes'
+  without-root:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v5
