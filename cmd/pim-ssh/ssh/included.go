@@ -77,11 +77,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	}
 	criteria = strings.Replace(criteria, " --port ", profileFlag(env)+" --port ", 1)
 
-	loginConfigs := quotePath(filepath.Join(logins.dir, "*.conf"))
-	if env.Windows {
-		loginConfigs = includeArgument(env, filepath.Join(logins.dir, "*.conf"))
-	}
-	options := slices.Concat(strictHostKeys, []string{"Include " + loginConfigs})
+	options := slices.Concat(strictHostKeys, []string{localInclude(env, filepath.Join(logins.dir, "*.conf"))})
 	if hasKnownHostsCommand(ctx, env) {
 		// This is the default KnownHostsCommand. The file that pim-ssh match writes for a login may override it with a
 		// faster one (see quickKnownHostsCommand).
@@ -93,7 +89,8 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err := cli.WriteFile(path, []byte(text), 0o600); err != nil {
 		return "", err
 	}
-	if err := tryInclude(ctx, filepath.Dir(path), path); err != nil {
+	_, errDirect := askSSH(ctx, "-F", path, probeHost) // Git's ssh finds no Include outside the home directory
+	if err := cmp.Or(errDirect, tryInclude(ctx, env, filepath.Dir(path), path)); err != nil {
 		os.Remove(path)
 		hint := "install OpenSSH 8.4 or later"
 		if isAboutPermissions(err) {
@@ -114,11 +111,20 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 		cli.WriteFile(path+spareSuffix, []byte(spare), 0o600))
 }
 
+// localInclude returns an Include line for a file that only this computer reads. It has the full path, except on Windows;
+// see includeArgument.
+func localInclude(env *cli.Env, path string) string {
+	if env.Windows {
+		return "Include " + includeArgument(env, path)
+	}
+	return "Include " + quotePath(path)
+}
+
 // tryInclude returns an error if ssh rejects the configuration file at path, which may be missing. It includes the file
 // from a temporary one in dir, because ssh does not check the owner and permissions of a file that -F names.
-func tryInclude(ctx context.Context, dir, path string) error {
+func tryInclude(ctx context.Context, env *cli.Env, dir, path string) error {
 	outer := filepath.Join(dir, "try-"+strconv.Itoa(os.Getpid()))
-	if err := cli.WriteFile(outer, []byte("Include "+quotePath(path)+"\n"), 0o600); err != nil {
+	if err := cli.WriteFile(outer, []byte(localInclude(env, path)+"\n"), 0o600); err != nil {
 		return err
 	}
 	defer os.Remove(outer)

@@ -86,7 +86,7 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 		return err
 	}
 	works := "ssh now uses your grants"
-	if err := tryInclude(ctx, filepath.Dir(included), configPath(env)); err != nil {
+	if err := tryInclude(ctx, env, filepath.Dir(included), configPath(env)); err != nil {
 		env.Term.Warn("ssh cannot read %s: %s; try: %s", configPath(env), err, configHint(err))
 		works = "once it can read that file, ssh uses your grants"
 	}
@@ -132,7 +132,7 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 		return err
 	}
 	isRead := settings.shows(included)
-	wasAccepted := tryInclude(ctx, filepath.Dir(included), configPath(env)) == nil
+	wasAccepted := tryInclude(ctx, env, filepath.Dir(included), configPath(env)) == nil
 
 	undo, err := editConfig(env, func(config string) string {
 		if isRead && !includeLines().MatchString(config) {
@@ -148,7 +148,7 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 		return nil
 	}
 
-	if err := tryInclude(ctx, filepath.Dir(included), configPath(env)); err != nil && wasAccepted {
+	if err := tryInclude(ctx, env, filepath.Dir(included), configPath(env)); err != nil && wasAccepted {
 		return cmp.Or(undo(), cli.Invalid("fix what ssh reports, or connect with pim-ssh access ssh",
 			"ssh rejected %s after the Include was added, so the change was undone: %v", configPath(env), err))
 	}
