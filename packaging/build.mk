@@ -4,7 +4,7 @@ OUT := build
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 ARCH = $(shell go env GOHOSTARCH)
 CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qual -Wstrict-prototypes -Wvla -fvisibility=hidden \
-  -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map="$$PWD"=.
+  -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map="$$PWD"=.
 # Go starts a compiler for each core. On two cores, compilers with one thread each need a seventh less processor time.
 COMPILE := $(if $(filter 2,$(shell nproc 2>/dev/null)),GOMAXPROCS=1 go build -p 2,go build)
 GO_BUILD := env GOGC=400 $(COMPILE) -trimpath -buildvcs=false \
