@@ -186,6 +186,7 @@ expire() {
   # pim-ssh stops offering an expired certificate. A copy shows that the host refuses it too.
   run "${as_user[@]}" sh -ec 'cp run/pim-ssh/root@db1 saved; cp run/pim-ssh/root@db1-cert.pub saved-cert.pub'
   plain_ssh root saved true || fail "the grant's certificate does not work"
+  own_sudo || fail "sudo does not work under the grant"
 
   await "the session to end" has_ended "$terminal"
   await "the session's background job to end" has_ended "$job"
@@ -193,7 +194,7 @@ expire() {
   ((SECONDS - requested >= WINDOW - 3)) || fail "the session ended before its grant"
   ((SECONDS - requested <= 2 * WINDOW)) || fail "the session lasted more than twice as long as its grant"
   await "a new login to be refused" login_is_refused
-  ! own_sudo || fail "sudo still works"
+  sudo_is_refused || fail "$ACCOUNT must still be able to log in, but no longer to use sudo"
 }
 
 break_glass() {
