@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -85,3 +86,17 @@ func (d *cliUser) ageKey() (file, public string) {
 	}
 	return write(d.t, d.dir, "age.key", key.String()+"\n"), key.Recipient().String()
 }
+
+func (d *cliUser) stateDir() string { return d.file("state/pim-ssh") }
+
+// says runs a command, whose output must match a pattern.
+func (d *cliUser) says(code int, pattern string, words ...string) string {
+	d.t.Helper()
+	out := d.mustRun(code, words...)
+	if !regexp.MustCompile(pattern).MatchString(out) {
+		d.t.Errorf("pim-ssh %v does not say %s:\n%.3000s", words, pattern, out)
+	}
+	return out
+}
+
+var requestID = regexp.MustCompile(`r-[a-z2-7]{26}`)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"regexp"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
@@ -53,17 +52,3 @@ func (r *testCluster) enrolRacks(from, until int) {
 	}
 	r.must(all.Wait())
 }
-
-func (d *cliUser) stateDir() string { return d.file("state/pim-ssh") }
-
-// says runs a command, whose output must match a pattern.
-func (d *cliUser) says(code int, pattern string, words ...string) string {
-	d.t.Helper()
-	out := d.mustRun(code, words...)
-	if !regexp.MustCompile(pattern).MatchString(out) {
-		d.t.Errorf("pim-ssh %v does not say %s:\n%.3000s", words, pattern, out)
-	}
-	return out
-}
-
-var requestID = regexp.MustCompile(`r-[a-z2-7]{26}`)

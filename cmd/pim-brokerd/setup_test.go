@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -88,6 +89,12 @@ func (b *newBroker) start() {
 	(&testCluster{t: b.t}).waitFor(b.name+" listens", func() bool {
 		return strings.Contains(log.String(), "waiting for its first policy") || strings.Contains(log.String(), "ready")
 	})
+}
+
+// listenOn changes broker.yaml.
+func (b *newBroker) listenOn(address string) {
+	b.listens = address
+	write(b.t, filepath.Dir(b.config), "broker.yaml", fmt.Sprintf("listen: %q\ndir: %q\n", address, b.dir))
 }
 
 func (b *newBroker) kill() {

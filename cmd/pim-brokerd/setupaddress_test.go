@@ -3,13 +3,14 @@ package main
 import (
 	"bufio"
 	"context"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 )
+
+const exampleAddress = "192.0.2.7:7443"
 
 func (b *newBroker) setupAt(address string, flags ...string) string {
 	b.t.Helper()
@@ -139,12 +140,4 @@ func TestASignalEndsTheWaitForTheListenAddress(t *testing.T) {
 		}
 		cancel()
 	}
-}
-
-const exampleAddress = "192.0.2.7:7443"
-
-// listenOn changes broker.yaml.
-func (b *newBroker) listenOn(address string) {
-	b.listens = address
-	write(b.t, filepath.Dir(b.config), "broker.yaml", fmt.Sprintf("listen: %q\ndir: %q\n", address, b.dir))
 }

@@ -67,7 +67,7 @@ system_of() {
   if [ -e "$STATE/machines/$1/system" ]; then cat "$STATE/machines/$1/system"; else echo bookworm; fi
 }
 
-# has_shortcuts SYSTEM: whether the system gets the changes that only save time. Those that CI boots have them, unless
+# has_shortcuts SYSTEM: whether the system gets the changes that only save time. Those that .ci/run boots have them, unless
 # LAB_SHORTCUTS is no. selinux always has them, because its processor is emulated.
 has_shortcuts() {
   case $1 in

@@ -26,7 +26,7 @@ func followQuickstart(t *testing.T, system string, more ...func(*testing.T, *gui
 		r.As(t, "dave", "sh", "-ec", `printf '%s\n' 'Host db1' 'HostName `+publicAddress+`' 'Port 2222' 'User admin' \
 			'IdentityFile ~/.ssh/cloud' 'IdentitiesOnly yes' >~/.ssh/config`).Want(t, 0)
 		r.Exec(t, "db1", "sh", "-ec", `printf 'Port 22\nPort 2222\n' >/etc/ssh/sshd_config.d/port.conf; systemctl restart ssh`).Want(t, 0)
-		if system != "bookworm" { // a firewall that drops packets costs a timeout, which is too slow for CI
+		if system != "bookworm" { // a firewall that drops packets costs a timeout, which is too slow for make test
 			r.Exec(t, "db1", "sh", "-ec", "ip route add $0 dev host0; ip neigh add $0 lladdr 02:00:00:00:00:00 dev host0",
 				publicAddress).Want(t, 0)
 		}
