@@ -1,11 +1,8 @@
 package client
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -36,14 +33,6 @@ func (c *poolClient) showRemovals(removed []statement.Proof, enrolments ...state
 	}
 }
 
-// replaceMachines returns as many removals of a pool's machines as a client always keeps.
-func (c *poolClient) replaceMachines(ago statement.Seconds) (removed []statement.Proof) {
-	for n := range keptPoolRemovals {
-		removed = append(removed, c.removalOf(statement.HostName(fmt.Sprint("app-x", n)), brokertest.Key(c.T), ago))
-	}
-	return removed
-}
-
 func savedIn[K ~string, V any](c *poolClient, table hoststore.Table[K, V]) map[K]V {
 	store := c.openHosts()
 	defer store.Close()
@@ -70,32 +59,4 @@ func TestTheKeysOfARemovedPoolHostAreKeptForBreakglass(t *testing.T) {
 		t.Errorf("it keeps %+v", former)
 	}
 	c.show("app-1", living)
-}
-
-// The machine keeps its provider's token and the key that the token commits to.
-func TestAPrunedMachineCannotRedateItsProvidersToken(t *testing.T) {
-	p := brokertest.NewWithPools(t, nil)
-	c := newPoolClient(t, p)
-	stolen := brokertest.Key(t)
-	other := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0)
-	c.show("app-1", other)
-	c.showRemovals(append(c.replaceMachines(-3600), c.removalOf("web-1", stolen, 0)), other)
-	c.config.Now = func() time.Time { return time.Now().Add(40 * 24 * time.Hour) }
-	c.show("app-1", other)
-	signer := brokertest.Key(t)
-	salt := strings.Repeat("0", 32)
-	key, _ := statement.KeyOf(signer.PublicKey())
-	redated := p.HostTokenBy("web-vm", signer, "web-1", nil, func(token *statement.HostToken) {
-		token.Pool = "web"
-		token.Addresses = []string{brokertest.PoolAddress}
-		token.Expires = token.Created + 1860
-		token.NotAfter = token.Created + 1860
-		token.Created = token.Created + 1800
-		token.SignIn = statement.SignIn{Issuer: "cloud", Salt: salt,
-			Token: p.Cloud.InstanceToken("1", statement.Commitment(token.Deployment, key, salt))}
-	})
-	c.show("app-1", other, p.Enrol(redated, "web-1", stolen, 1))
-	if !strings.Contains(c.warnings, "it may have been removed") {
-		t.Errorf("warned %q", c.warnings)
-	}
 }

@@ -3,6 +3,7 @@
 package client
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -83,4 +84,40 @@ func TestALongHistoryOfAnOlderReleaseIsNeverCalledDamaged(t *testing.T) {
 		check(t, <-slower)
 		wantSaved(t, d, Config{Dir: dir})
 	})
+}
+
+func TestDamageToOneFileNeverTakesALongHistoryBack(t *testing.T) {
+	d := brokertest.New(t, nil)
+	config := Config{Dir: t.TempDir()}
+	c := joinWith(t, d, config)
+	d.GrowHistory()
+	if err := errors.Join(c.Pin(), c.Adopt(d.Chain.Packed(1))); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{verifiedFiles[0], verifiedFiles[1], verifiedFiles[0], chainFile} {
+		if err := os.Truncate(filepath.Join(config.Dir, name), 1000); err != nil {
+			t.Fatal(err)
+		}
+		if count := wantSaved(t, d, config); count != 0 {
+			t.Errorf("with %s damaged, %d signatures were verified again", name, count)
+		}
+	}
+}
+
+func TestALostLongHistoryIsNotReplacedByItsStart(t *testing.T) {
+	d := brokertest.New(t, nil)
+	config := Config{Dir: t.TempDir()}
+	c := joinWith(t, d, config)
+	d.GrowHistory()
+	remove := func(name string) error { return os.Remove(filepath.Join(config.Dir, name)) }
+	if err := errors.Join(c.Pin(), c.Adopt(d.Chain.Packed(1)), remove(verifiedFiles[0]), remove(verifiedFiles[1])); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := Open(config); err == nil {
+		t.Errorf("it goes back to revision %d", c.Chain().Ref().Revision)
+	}
+	if err := errors.Join(remove(chainFile), joinWith(t, d, config).Pin()); err != nil {
+		t.Fatal(err)
+	}
+	wantSaved(t, d, config)
 }
