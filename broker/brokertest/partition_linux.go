@@ -16,7 +16,7 @@ import (
 func Partition(t testing.TB, mount string) string {
 	t.Helper()
 	at := t.TempDir()
-	holder := exec.Command("unshare", "-m", "sh", "-ec", mount+`; echo mounted; exec sleep 600`)
+	holder := exec.Command("unshare", "-m", "sh", "-ec", mount+`; echo mounted; exec sleep infinity`)
 	holder.Env = append(os.Environ(), "AT="+at, "IMAGE="+filepath.Join(t.TempDir(), "image"))
 	holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	holder.Stderr = os.Stderr
