@@ -154,8 +154,9 @@ var addresses atomic.Uint32
 
 // freeAddress is one of this machine's own that nobody else listens on, and that no connection takes meanwhile.
 func freeAddress() string {
-	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, byte(os.Getpid() >> 8), byte(os.Getpid()),
-		byte(addresses.Add(1))}), 7443).String()
+	n := addresses.Add(1)
+	ip := netip.AddrFrom4([4]byte{127, byte(os.Getpid() >> 8), byte(os.Getpid()), byte(n)})
+	return netip.AddrPortFrom(ip, 7443+uint16(n>>8)).String() // one run starts more than 256 brokers
 }
 
 func (r *testCluster) chainFile(dir string, chain policy.Chain) string {
