@@ -108,7 +108,7 @@ func (s fullLab) daemonsAreNamed(t *testing.T) {
 	login.Type(t, start+"/usr/bin/by-login 600")
 	login.Expect(t, "pim-ssh: by-login"+named, timeout)
 	login.Type(t, start+"/usr/sbin/dhclient 7902")
-	s.awaitRunning(t, "db1", "/usr/sbin/dhclient 7902")
+	s.awaitSuccess(t, "db1", "root", "grep pim-dhcp- /proc/$(pidof dhclient)/cgroup")
 
 	const stopped = "db1: stopped background processes: by-command, by-login, by-sudo\n"
 	wantWords(t, s.end(t, grant), stopped)

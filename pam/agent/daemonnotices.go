@@ -133,7 +133,9 @@ func (a *Agent) daemonsAtEnd(sessions map[string]system.Cgroup) (found []system.
 // notesOnEnd returns notes for the report that a grant has ended. One note names the daemons that were stopped. For a
 // grant that ended early, another note warns if a different user still has a session in the same account, because jobs
 // that were started in that user's tmux or screen keep running.
-func (a *Agent) notesOnEnd(g ledger.Grant, stopped []system.Stat) (notes []string) {
+func (a *Agent) notesOnEnd(g ledger.Grant, found []system.Stat) (notes []string) {
+	// A busy systemd may have moved a DHCP client out of the grant after daemonsAtEnd had stopped waiting for that.
+	stopped := slices.DeleteFunc(slices.Clone(found), system.Stat.IsRunning)
 	if len(stopped) > 0 {
 		notes = append(notes, "stopped background processes: "+daemons.Names(stopped))
 	}

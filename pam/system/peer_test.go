@@ -71,8 +71,8 @@ func TestMalformedStatusHasNoUID(t *testing.T) {
 func TestParseStatIgnoresWhatANameClaims(t *testing.T) {
 	const rest = " 2 3 4 5 0 0 0 0 0 0 0 0 0 0 0 0 0 0 99"
 	for line, want := range map[string]Stat{
-		"1 (a) T 9 (b) S" + rest: {Process{1, 99}, "a) T 9 (b", 2, 4, 5, false},
-		"() T" + rest:            {Process{1, 99}, "", 2, 4, 5, true},
+		"1 (a) T 9 (b) S" + rest: {Process{1, 99}, "a) T 9 (b", 2, 4, 5, false, false},
+		"() T" + rest:            {Process{1, 99}, "", 2, 4, 5, true, false},
 		"1 a) S" + rest:          {},
 		"1 ) (" + rest:           {},
 		"1 (a) S" + rest[2:]:     {},

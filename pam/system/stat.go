@@ -17,6 +17,16 @@ type Stat struct {
 	Terminal uint32 // device number of the controlling terminal; 0 if none
 
 	IsStopped bool // stopped by a signal
+	isExiting bool // also true for a zombie
+}
+
+// flagExiting is PF_EXITING among a process's kernel flags. The kernel sets it before the process leaves its cgroup.
+const flagExiting = 0x4
+
+// IsRunning reports whether the process still exists, and has not begun to exit.
+func (p Process) IsRunning() bool {
+	now, err := ReadStat(p.PID)
+	return err == nil && now.Process == p && !now.isExiting
 }
 
 // Tick is the kernel's unit of start times: USER_HZ is 100 on every Linux that Go runs on.
@@ -47,13 +57,16 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 	}
 
 	s := Stat{Process: Process{PID: pid}, Name: string(data[open+1 : end]), IsStopped: fields[0] == "T"}
-	var errs [4]error
+	var errs [5]error
 	s.Parent, errs[0] = strconv.Atoi(fields[4-state])
 	s.Session, errs[1] = strconv.Atoi(fields[6-state])
 	device, err := strconv.ParseInt(fields[7-state], 10, 64) // the kernel prints the device as a signed number
 	s.Terminal = uint32(device)
 	errs[2] = err
 	s.Start, errs[3] = strconv.ParseUint(fields[22-state], 10, 64)
+	flags, err := strconv.ParseUint(fields[9-state], 10, 64)
+	s.isExiting = flags&flagExiting != 0
+	errs[4] = err
 
 	for _, err := range errs {
 		if err != nil {
