@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )
@@ -47,7 +47,7 @@ func byThisPackage(_ *testing.T, s *brokertest.HostStory) bool {
 }
 
 func byRecordings(_ *testing.T, s *brokertest.HostStory) bool {
-	return len(verify.Open(verify.Input{ID: string(s.Dossier.Stem().Grant()), Chain: s.Chain, Events: []event.Event{
+	return len(accesscheck.Open(accesscheck.Input{ID: string(s.Dossier.Stem().Grant()), Chain: s.Chain, Events: []event.Event{
 		&event.HostEnrolled{Host: s.Host, Proof: s.Enrolment}, &event.RequestFiled{Proof: s.Dossier.Request},
 		&event.HostReported{Host: s.Host, Proof: s.Report}}}).Reports()) > 0
 }

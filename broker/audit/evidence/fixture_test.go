@@ -18,13 +18,13 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 )
 
@@ -148,15 +148,17 @@ func (s *story) writeTo(dir string, sign Signer) (Verdict, error) {
 		return Verdict{}, err
 	}
 	defer w.Discard()
-	pieces := func(verify.Listed) iter.Seq2[[]byte, error] {
+	pieces := func(accesscheck.Listed) iter.Seq2[[]byte, error] {
 		return func(yield func([]byte, error) bool) {
 			for i := 0; i < len(s.pieces) && yield(s.pieces[i], nil); i++ {
 			}
 		}
 	}
-	_, err = w.Add(Gathered{Own: s.Events, Causes: s.causes, Input: verify.Input{ID: string(s.grant.ID), Chain: s.Chain, Events: s.Events, Now: config.Now,
+	_, err = w.Add(Gathered{Own: s.Events, Causes: s.causes, Input: accesscheck.Input{ID: string(s.grant.ID), Chain: s.Chain, Events: s.Events, Now: config.Now,
 		AllHosts: s.hasAllHosts},
-		Stores: func(*verify.Recording) []verify.Store { return []verify.Store{{Name: "b1", Pieces: pieces}} }})
+		Stores: func(*accesscheck.Recording) []accesscheck.Store {
+			return []accesscheck.Store{{Name: "b1", Pieces: pieces}}
+		}})
 	w.AddMissing(s.missing...)
 	verdict, errFinish := w.Finish(s.others, sign)
 	return verdict, cmp.Or(err, errFinish)

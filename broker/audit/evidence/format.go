@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 )
@@ -100,7 +100,7 @@ type contents struct {
 
 	// When each policy revision was adopted, according to the auditor. Set only if a revision shortened the retention
 	// of recordings.
-	Adopted verify.Adoptions `json:"adopted,omitempty"`
+	Adopted accesscheck.Adoptions `json:"adopted,omitempty"`
 	// Problems that the auditor found with the audit log or the period as a whole, and not with one grant.
 	Missing []verdict.Reason `json:"missing,omitempty"`
 }
@@ -112,9 +112,9 @@ type listedAccess struct {
 	Causes []uint64 `json:"causes,omitempty"`
 	// The signed messages that removed hosts, each as the N of its file removals/N. A removal can be verified from its
 	// signature, without its audit log event.
-	Removals   []int             `json:"removals,omitempty"`
-	Recordings []listedRecording `json:"recordings"`
-	Holes      []verify.Remark   `json:"holes,omitempty"` // gaps in hosts' report numbers; omitted if the folder has all reports
+	Removals   []int                `json:"removals,omitempty"`
+	Recordings []listedRecording    `json:"recordings"`
+	Holes      []accesscheck.Remark `json:"holes,omitempty"` // gaps in hosts' report numbers; omitted if the folder has all reports
 	// The folder covers every host that the grant's labels selected, even hosts that never reported on the grant.
 	AllHosts bool `json:"all_hosts,omitzero"`
 
@@ -124,13 +124,13 @@ type listedAccess struct {
 }
 
 type listedRecording struct {
-	verify.Listed `json:",embed"`
-	File          int `json:"file,omitzero"` // N in the file name recordings/N.jsonl; 0 if no broker had a chunk
+	accesscheck.Listed `json:",embed"`
+	File               int `json:"file,omitzero"` // N in the file name recordings/N.jsonl; 0 if no broker had a chunk
 }
 
 // isHole reports whether a remark is about a gap in a host's report numbers. Finding such gaps needs all of the host's
 // reports, including those about other users.
-func isHole(r verify.Remark) bool { return r.Kind == verify.ReportsMissing && r.From != 0 }
+func isHole(r accesscheck.Remark) bool { return r.Kind == accesscheck.ReportsMissing && r.From != 0 }
 
 // sums maps file names to hashes. It is encoded in the format of sha256sum(1).
 type sums map[string]statement.Hash

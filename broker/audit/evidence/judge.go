@@ -8,20 +8,20 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
 // Access is a grant or break-glass session in an evidence folder. Its Remarks say what is wrong with it.
 type Access struct {
-	*verify.Access
+	*accesscheck.Access
 	holds []string
 	dir   fs.FS
 	files map[recordingKey]string
@@ -37,14 +37,14 @@ func (a *Access) say(format string, args ...any) {
 	a.holds = append(a.holds, fmt.Sprintf(format, args...))
 }
 
-func (a *Access) remark(kind verify.Kind, format string, args ...any) {
-	a.Remarks = append(a.Remarks, verify.Remark{Kind: kind, Text: fmt.Sprintf(format, args...)})
+func (a *Access) remark(kind accesscheck.Kind, format string, args ...any) {
+	a.Remarks = append(a.Remarks, accesscheck.Remark{Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
 // judge works out what the folder's events prove about one grant or break-glass session.
 func (f *Folder) judge(listed listedAccess) *Access {
 	a := &Access{dir: f.files.fs, files: map[recordingKey]string{}}
-	in := verify.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied,
+	in := accesscheck.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied,
 		// The next three values come from the auditor and cannot be verified; see Verdict.Limits.
 		Adopted: f.contents.Adopted, LoggedUnder: listed.LoggedUnder, AllHosts: listed.AllHosts}
 
@@ -66,16 +66,16 @@ func (f *Folder) judge(listed listedAccess) *Access {
 		}
 	}
 
-	a.Access = verify.Open(in)
+	a.Access = accesscheck.Open(in)
 	if !f.contents.AllReports {
 		a.Remarks = slices.DeleteFunc(a.Remarks, isHole)
 		for _, hole := range listed.Holes {
-			hole.Kind = verify.ReportsMissing
+			hole.Kind = accesscheck.ReportsMissing
 			a.Remarks = append(a.Remarks, hole)
 		}
 	}
 	if f.contents.Disputed {
-		a.remark(verify.Unconfirmed, "the policy history is forked: %s has seen two different revisions %d, both "+
+		a.remark(accesscheck.Unconfirmed, "the policy history is forked: %s has seen two different revisions %d, both "+
 			"signed by stewards", f.manifest.Person,
 			f.chain.Ref().Revision)
 	}
@@ -100,9 +100,9 @@ func (f *Folder) judge(listed listedAccess) *Access {
 		case wrong == nil:
 			f.tellEnd(a, e)
 		case errors.Is(wrong, eventcheck.ErrOtherBreakglassSession):
-			a.remark(verify.Unconfirmed, "event %d does not prove that %s was reviewed: %v", e.Head().Index, a.ID, wrong)
+			a.remark(accesscheck.Unconfirmed, "event %d does not prove that %s was reviewed: %v", e.Head().Index, a.ID, wrong)
 		default:
-			a.remark(verify.Forged, "event %d failed verification: %v", e.Head().Index, wrong)
+			a.remark(accesscheck.Forged, "event %d failed verification: %v", e.Head().Index, wrong)
 		}
 	})
 	return a
@@ -122,7 +122,7 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	}
 
 	if opened == nil {
-		a.remark(verify.Unapproved, "the folder lacks the event in which brokers opened %s", a.ID)
+		a.remark(accesscheck.Unapproved, "the folder lacks the event in which brokers opened %s", a.ID)
 		return
 	}
 	if _, err := a.Proof.AsOpened(opened.Grant); err != nil {
@@ -153,7 +153,7 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	}
 
 	if !isEnded {
-		a.remark(verify.Running, "the folder does not contain the end of %s: more may have happened afterwards", a.ID)
+		a.remark(accesscheck.Running, "the folder does not contain the end of %s: more may have happened afterwards", a.ID)
 	}
 	if g.HasOpenHosts() {
 		f.doubt("That it covers every host of a grant by label. It covers the hosts whose reports or recordings the " +

@@ -15,11 +15,11 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 )
 
@@ -404,13 +404,13 @@ func (f *Folder) checkRest() {
 	f.checkBelonging()
 }
 
-// Stores returns the source of a recording's chunks in the folder, for verify.Access.Read.
-func (a *Access) Stores(rec *verify.Recording) []verify.Store {
+// Stores returns the source of a recording's chunks in the folder, for accesscheck.Access.Read.
+func (a *Access) Stores(rec *accesscheck.Recording) []accesscheck.Store {
 	name, has := a.files[recordingKey{rec.Host, rec.ID, rec.Session}]
 	if !has {
 		return nil
 	}
-	return []verify.Store{{Name: name, Pieces: func(verify.Listed) iter.Seq2[[]byte, error] { return lines(a.dir, name) }}}
+	return []accesscheck.Store{{Name: name, Pieces: func(accesscheck.Listed) iter.Seq2[[]byte, error] { return lines(a.dir, name) }}}
 }
 
 func lines(dir fs.FS, name string) iter.Seq2[[]byte, error] {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 )
 
@@ -31,11 +31,11 @@ type Verdict struct {
 
 // AccessVerdict is what a folder proves about one grant or break-glass session.
 type AccessVerdict struct {
-	ID       string          `json:"id"`
-	Sound    bool            `json:"sound"`
-	Verdict  verdict.Verdict `json:"verdict"`
-	Holds    []string        `json:"holds"`
-	Findings []verify.Remark `json:"findings"`
+	ID       string               `json:"id"`
+	Sound    bool                 `json:"sound"`
+	Verdict  verdict.Verdict      `json:"verdict"`
+	Holds    []string             `json:"holds"`
+	Findings []accesscheck.Remark `json:"findings"`
 }
 
 // Verdict verifies the recordings, without decrypting them, and returns the verdict on the whole folder.
@@ -80,7 +80,7 @@ func (f *Folder) Missing() []verdict.Reason {
 func (a *Access) verdict() AccessVerdict {
 	v := AccessVerdict{ID: a.ID, Holds: slices.Clone(a.holds), Findings: slices.Clone(a.Remarks)}
 	for _, rec := range a.Recordings {
-		result, _ := a.Read(rec, a.Stores(rec), nil, func(s verify.Step) error {
+		result, _ := a.Read(rec, a.Stores(rec), nil, func(s accesscheck.Step) error {
 			if s.Remark != nil {
 				remark := *s.Remark
 				remark.Text = fmt.Sprintf("the recording of %s on %s: %s", rec.Session, rec.Host, remark.Text)
@@ -95,7 +95,7 @@ func (a *Access) verdict() AccessVerdict {
 		}
 	}
 
-	v.Sound = !slices.ContainsFunc(v.Findings, func(r verify.Remark) bool { return r.Kind.IsFault() })
+	v.Sound = !slices.ContainsFunc(v.Findings, func(r accesscheck.Remark) bool { return r.Kind.IsFault() })
 	v.Verdict = a.Verdict()
 	return v
 }

@@ -20,13 +20,13 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -52,8 +52,8 @@ type Config struct {
 type Gathered struct {
 	Own    []event.Event // the request, decisions, end, review and host reports of this access
 	Causes []event.Event // the events that indirectly revoked the grant; see eventcheck.Access
-	Input  verify.Input
-	Stores func(*verify.Recording) []verify.Store
+	Input  accesscheck.Input
+	Stores func(*accesscheck.Recording) []accesscheck.Store
 }
 
 // Signer is a function that signs a folder's manifest. It must create the message header, pass the header to encode to
@@ -128,11 +128,11 @@ func (w *Writer) Discard() { os.RemoveAll(w.temp) }
 
 // Add adds a grant or break-glass session, with the verified chunks of its recordings. It returns the problems that it
 // found in the brokers' copies of those chunks.
-func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
+func (w *Writer) Add(g Gathered) (ofStores []accesscheck.Remark, err error) {
 	// Ignore the enrolments that this client has verified by other means, because a reader of the folder will not have
 	// them.
 	g.Input.Known = nil
-	access := verify.Open(g.Input)
+	access := accesscheck.Open(g.Input)
 	listed := listedAccess{ID: g.Input.ID}
 	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && access.Grant.HasOpenHosts()
 	w.needLaterFormat(listed.AllHosts)
@@ -189,7 +189,7 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 // neededRevisions returns the entries of in.LoggedUnder that the folder must store. Each entry says which policy
 // revision was in force when a host's enrolment or removal was logged. Only entries for messages in this input are
 // needed, and none at all if verification gives the same result without them.
-func neededRevisions(in verify.Input, access *verify.Access) map[statement.Hash]uint64 {
+func neededRevisions(in accesscheck.Input, access *accesscheck.Access) map[statement.Hash]uint64 {
 	part := map[statement.Hash]uint64{}
 	proofs := slices.Clone(in.Removals)
 	for _, e := range in.Events {
@@ -203,14 +203,14 @@ func neededRevisions(in verify.Input, access *verify.Access) map[statement.Hash]
 	}
 
 	in.LoggedUnder = nil
-	if len(part) == 0 || reflect.DeepEqual(verify.Open(in).Remarks, access.Remarks) {
+	if len(part) == 0 || reflect.DeepEqual(accesscheck.Open(in).Remarks, access.Remarks) {
 		return nil
 	}
 	return part
 }
 
 // needed returns, in order, the events that a verifier needs. It leaves out messages that the brokers refused.
-func (w *Writer) needed(g Gathered, access *verify.Access) []event.Event {
+func (w *Writer) needed(g Gathered, access *accesscheck.Access) []event.Event {
 	all := slices.DeleteFunc(slices.Clone(g.Own), func(e event.Event) bool { return accessOf(e) != g.Input.ID })
 	continued := map[string]bool{g.Input.ID: true}
 	for _, e := range g.Input.Events {
@@ -294,12 +294,12 @@ func (w *Writer) putRemoval(p statement.Proof) int {
 }
 
 // putRecording writes a recording's chunks to a file. It returns the file's number, or 0 if there is no valid chunk.
-func (w *Writer) putRecording(a *verify.Access, rec *verify.Recording, stores []verify.Store) (int, []verify.Remark) {
-	var ofStores []verify.Remark
-	var result verify.Result
+func (w *Writer) putRecording(a *accesscheck.Access, rec *accesscheck.Recording, stores []accesscheck.Store) (int, []accesscheck.Remark) {
+	var ofStores []accesscheck.Remark
+	var result accesscheck.Result
 	name := recordingFile(w.files + 1)
 	w.putStream(name, func(to io.Writer) (err error) {
-		result, err = a.Read(rec, stores, nil, func(s verify.Step) error {
+		result, err = a.Read(rec, stores, nil, func(s accesscheck.Step) error {
 			if s.Remark == nil {
 				line, err := s.Piece.Encode()
 				if err == nil {
@@ -308,7 +308,7 @@ func (w *Writer) putRecording(a *verify.Access, rec *verify.Recording, stores []
 				return err
 			}
 			switch s.Remark.Kind {
-			case verify.Unavailable, verify.Altered, verify.Foreign, verify.Forged, verify.Reordered:
+			case accesscheck.Unavailable, accesscheck.Altered, accesscheck.Foreign, accesscheck.Forged, accesscheck.Reordered:
 				ofStores = append(ofStores, *s.Remark)
 			}
 			return nil

@@ -10,6 +10,6 @@
 // The Reports type is for users who may not read the log. It verifies what one broker shows about one grant: what was
 // done under the grant, and which hosts have confirmed its end.
 //
-// The package trusts only the policy history that it is given. It prints nothing, and writes only saved checkpoints and
-// evidence folders. Read logs.go first, then compare.go, selection.go and gaps.go.
+// The package trusts only the policy history that it is given. It prints nothing, and writes only saved checkpoints,
+// evidence folders and the archive. Read logs.go first, then compare.go, selection.go and gaps.go.
 package reader

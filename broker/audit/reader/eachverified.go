@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/summary"
 )
 
@@ -52,9 +52,9 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 	return found, err
 }
 
-// readEnrolments loads every host's enrolment, and with it the host's key. The verify.Log that it returns contains no
+// readEnrolments loads every host's enrolment, and with it the host's key. The accesscheck.Log that it returns contains no
 // reports, and serves to check the signatures on hosts' reports.
-func (s *Selection) readEnrolments(ctx context.Context) (*verify.Log, error) {
+func (s *Selection) readEnrolments(ctx context.Context) (*accesscheck.Log, error) {
 	x, err := s.newGatherer(ctx)
 	if err == nil {
 		err = x.members.readAll()
@@ -66,6 +66,6 @@ func (s *Selection) readEnrolments(ctx context.Context) (*verify.Log, error) {
 	for _, host := range slices.Sorted(maps.Keys(x.members.events)) {
 		in.Events = append(in.Events, x.members.events[host]...)
 	}
-	s.fleet = fleet{x.members.all, verify.NewLog(in)}
+	s.fleet = fleet{x.members.all, accesscheck.NewLog(in)}
 	return s.fleet.enrolments, nil
 }

@@ -22,6 +22,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/evidence"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/audit/verifylog"
@@ -29,7 +30,6 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -303,8 +303,8 @@ func (a *auditor) readRecordings(s Selection, r *reading) error {
 		return err
 	}
 	r.verdict = verdict.Of()
-	_, rest, err := recordings.Each(a.t.Context(), accesses, func(one *verify.Access) error {
-		a.play(r, one, func(rec *verify.Recording) []verify.Store { return recordings.Stores(a.t.Context(), rec) })
+	_, rest, err := recordings.Each(a.t.Context(), accesses, func(one *accesscheck.Access) error {
+		a.play(r, one, func(rec *accesscheck.Recording) []accesscheck.Store { return recordings.Stores(a.t.Context(), rec) })
 		r.verdict = r.verdict.And(one.Verdict())
 		r.judge(one.ID, one.Verdict())
 		return nil
@@ -313,10 +313,10 @@ func (a *auditor) readRecordings(s Selection, r *reading) error {
 	return err
 }
 
-func (a *auditor) play(r *reading, one *verify.Access, stores func(*verify.Recording) []verify.Store) {
+func (a *auditor) play(r *reading, one *accesscheck.Access, stores func(*accesscheck.Recording) []accesscheck.Store) {
 	for _, rec := range one.Recordings {
 		var output []byte
-		must(one.Read(rec, stores(rec), []age.Identity{a.identity}, func(step verify.Step) error {
+		must(one.Read(rec, stores(rec), []age.Identity{a.identity}, func(step accesscheck.Step) error {
 			for _, e := range step.Events {
 				output = append(output, e.Data...)
 			}

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/evidence"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -103,7 +103,7 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 	if err != nil {
 		return err
 	}
-	g := evidence.Gathered{Input: in, Stores: func(rec *verify.Recording) []verify.Store { return x.source.Stores(ctx, rec) }}
+	g := evidence.Gathered{Input: in, Stores: func(rec *accesscheck.Recording) []accesscheck.Store { return x.source.Stores(ctx, rec) }}
 	if g.Own, g.Causes, err = read.eventsOf(a); err != nil {
 		return err
 	}

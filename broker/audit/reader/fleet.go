@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -13,7 +13,7 @@ import (
 // fleet is every host that was ever enrolled.
 type fleet struct {
 	history    *summary.Follower
-	enrolments *verify.Log
+	enrolments *accesscheck.Log
 }
 
 // Fleet returns when each host was enrolled and each revision was adopted. Call it after EachVerified. It is empty if

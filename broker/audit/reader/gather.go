@@ -9,28 +9,28 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
-// gatherer collects the events that package verify needs in order to check grants and sessions. A mistake here cannot
-// make a bad grant pass: package verify checks every event, and a missing event only makes the verdict incomplete.
+// gatherer collects the events that package accesscheck needs in order to check grants and sessions. A mistake here cannot
+// make a bad grant pass: package accesscheck checks every event, and a missing event only makes the verdict incomplete.
 type gatherer struct {
 	// Each host's signed statement of how many reports it has made, cached after verification. The key is the host's
 	// identity key.
 	tallies  map[statement.Key]hoststate.Tally
 	auditLog *Selection
 	members  *membership
-	shared   verify.Input           // the part of the input that is the same for all grants
+	shared   accesscheck.Input      // the part of the input that is the same for all grants
 	causes   map[uint64]event.Event // cache of findCause's results, by event index
 }
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
 	x := &gatherer{auditLog: s, members: s.members, causes: map[uint64]event.Event{}, tallies: map[statement.Key]hoststate.Tally{},
-		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true, LastRevisions: map[string]uint64{}}}
+		shared: accesscheck.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true, LastRevisions: map[string]uint64{}}}
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
 	}
@@ -164,7 +164,7 @@ func (g *gathering) addExtensions(searched statement.Time) error {
 		}
 
 		q.Since = searched
-		q.Until = until.Add(verify.Slack)
+		q.Until = until.Add(accesscheck.Slack)
 		searched = until
 		others, err := g.auditLog.ask(q).Grants()
 		if err != nil {
@@ -202,13 +202,13 @@ func (g *gathering) extend(s *subject, extensions map[broker.GrantID][]*summary.
 	return nil
 }
 
-// finish adds the hosts' enrolments and reports, and returns the complete input for package verify. It includes the
+// finish adds the hosts' enrolments and reports, and returns the complete input for package accesscheck. It includes the
 // hosts that each grant or session names or selects by label, and any other host that reported on it.
-func (g *gathering) finish() (verify.Input, error) {
+func (g *gathering) finish() (accesscheck.Input, error) {
 	watches := map[statement.HostName][]*subject{}
 	for _, s := range g.subjects {
 		if err := g.addSelected(s); err != nil {
-			return verify.Input{}, err
+			return accesscheck.Input{}, err
 		}
 		for host := range s.last {
 			if g.auditLog.Host == "" || host == g.auditLog.Host {
@@ -217,7 +217,7 @@ func (g *gathering) finish() (verify.Input, error) {
 		}
 	}
 	if err := g.addHosts(watches); err != nil {
-		return verify.Input{}, err
+		return accesscheck.Input{}, err
 	}
 
 	in := g.shared
@@ -274,7 +274,7 @@ func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
 			keepers = append(keepers, k)
 			scans = append(scans, &hostScan{host: host, since: since, take: k.take})
 			for _, s := range subjects[host] {
-				horizon = max(horizon, s.until.Add(verify.Slack))
+				horizon = max(horizon, s.until.Add(accesscheck.Slack))
 			}
 		}
 

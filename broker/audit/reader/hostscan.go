@@ -130,7 +130,7 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 // claimedReport decodes the host report in an event without verifying it. It returns the zero report for other events.
 func claimedReport(e event.Event) (r statement.Report) {
 	if reported, is := e.(*event.HostReported); is {
-		_ = statement.DecodeStrict(reported.Proof.Payload, &r) // package verify later refuses a report that does not decode
+		_ = statement.DecodeStrict(reported.Proof.Payload, &r) // package accesscheck later refuses a report that does not decode
 	}
 	return r
 }

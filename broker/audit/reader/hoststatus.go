@@ -60,7 +60,7 @@ func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 }
 
 // verifiedUpTo returns the time up to which the log provably has all of a host's reports, or zero if there is no proof.
-// It implements verify.Input.VerifiedUpTo.
+// It implements accesscheck.Input.VerifiedUpTo.
 //
 // The proof is the host's signed statement of how many reports it has made, which may be at most hostverify.Slack old.
 // The result is the current time minus that limit, and not the time of signing, so that it is the same for every host.

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -118,7 +118,7 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 			return verdicts, err
 		}
 
-		log := verify.NewLog(in)
+		log := accesscheck.NewLog(in)
 		for _, a := range group {
 			proven := openAccess(log, a, nil)
 			wrong, err := g.checkRow(log.Trust(), a, proven)
@@ -133,7 +133,7 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 
 // openAccess verifies a grant or session. Normally, a grant that is still running on a host can be shown as "verified
 // so far". A revoked or returned grant is never shown that way, because it should no longer be running anywhere.
-func openAccess(log *verify.Log, a *summary.Access, listed []verify.Listed) *verify.Access {
+func openAccess(log *accesscheck.Log, a *summary.Access, listed []accesscheck.Listed) *accesscheck.Access {
 	proven := log.Open(a.ID, listed)
 	if a.State == string(broker.PhaseRevoked) || a.State == string(broker.PhaseReturned) {
 		proven.VerifiedUpTo = nil

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -123,7 +123,7 @@ func (w *watch) see(r statement.Report) {
 		w.isShared = w.isShared || (r.Session != "" && !w.sessions[r.Session])
 	case isOwn && r.What == statement.GrantEnded && !w.isShared:
 		w.isEnded = true
-	case r.At > w.until.Add(verify.Slack) && hostverify.IsInTurn(r):
+	case r.At > w.until.Add(accesscheck.Slack) && hostverify.IsInTurn(r):
 		w.isEnded = true
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 )
 
-// Reason codes that this package defines. Packages hostverify and verify define more.
+// Reason codes that this package defines. Packages hostverify and accesscheck define more.
 const (
 	BrokerNotCompared verdict.Code = "broker-not-compared" // a broker's checkpoint or a saved one could not be compared with the log
 	TailUnconfirmed   verdict.Code = "tail-unconfirmed"    // fewer than a majority of brokers have signed the newest events

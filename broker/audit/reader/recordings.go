@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -25,7 +25,7 @@ type Recordings struct {
 // connection to the brokers, and does not work on a local copy of the log.
 func (s *Selection) Recordings(ctx context.Context) (*Recordings, error) {
 	x, err := s.newGatherer(ctx)
-	if err == nil && verify.NeedsAdoptions(x.shared.Chain) {
+	if err == nil && accesscheck.NeedsAdoptions(x.shared.Chain) {
 		err = x.learnAdoptions()
 	}
 	all := &Recordings{gatherer: x}
@@ -51,11 +51,11 @@ func (x *gatherer) learnAdoptions() error {
 
 // input collects the data that is needed to verify a grant or break-glass session. It also locates that access's
 // recordings on the brokers, so that the Stores method can read them until input is called again.
-func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, verify.Input, error) {
+func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, accesscheck.Input, error) {
 	alone := []*summary.Access{a}
 	g, err := s.begin(alone, alone, a.From)
 	if err != nil {
-		return nil, verify.Input{}, err
+		return nil, accesscheck.Input{}, err
 	}
 	listed := s.list(ctx, g.subjects[0])
 	for _, l := range listed {
@@ -72,7 +72,7 @@ func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, 
 //
 // A grant or session is skipped if the policy and the hosts' reports show that it cannot have recordings. Each returns
 // how many were skipped, and a verdict that covers the log, the period's hosts, and everything that was skipped.
-func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take func(*verify.Access) error) (int, verdict.Verdict, error) {
+func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take func(*accesscheck.Access) error) (int, verdict.Verdict, error) {
 	gaps, err := s.gaps()
 	if err != nil {
 		return 0, verdict.Verdict{}, err
@@ -102,7 +102,7 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 		if isLost || slices.ContainsFunc(gaps.Reasons, func(gap verdict.Reason) bool { return string(gap.Grant) == id }) {
 			reasons = append(reasons, verdict.Reason{State: verdict.Incomplete, Code: GrantMissing,
 				Text: "a broker lists recordings of " + id + ", which cannot be read because the audit log has no such grant"})
-		} else if err := take(verify.Open(verify.Input{ID: id, Chain: s.shared.Chain})); err != nil {
+		} else if err := take(accesscheck.Open(accesscheck.Input{ID: id, Chain: s.shared.Chain})); err != nil {
 			return 0, verdict.Verdict{}, err
 		}
 	}
@@ -114,7 +114,7 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 // each verifies the grants and sessions that may have recordings, and passes them to the take function. It returns
 // those that it skipped, and the IDs of the grants that have recordings but are not in the audit log.
 func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, listed map[string][]statement.Time, gaps Gaps,
-	take func(*verify.Access) error) (skipped []*summary.Access, unlogged []string, err error) {
+	take func(*accesscheck.Access) error) (skipped []*summary.Access, unlogged []string, err error) {
 	isAsked := map[string]bool{}
 	for _, a := range accesses {
 		isAsked[a.ID] = true
@@ -125,8 +125,8 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, liste
 		if err != nil {
 			return err
 		}
-		opened := openAccess(verify.NewLog(in), a, in.Listed)
-		opened.Recordings = slices.DeleteFunc(opened.Recordings, func(rec *verify.Recording) bool {
+		opened := openAccess(accesscheck.NewLog(in), a, in.Listed)
+		opened.Recordings = slices.DeleteFunc(opened.Recordings, func(rec *accesscheck.Recording) bool {
 			// Leave out a session that another of the given grants allowed. Its recording is shown with that grant.
 			return rec.AllowedBy != a.ID && isAsked[rec.AllowedBy]
 		})

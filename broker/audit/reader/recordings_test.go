@@ -8,9 +8,9 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -47,10 +47,10 @@ func (h *signedHistory) recordSudo() (login, sudo broker.Grant) {
 }
 
 // eachRecording calls take for the recordings that the log names. No broker has their chunks.
-func (h *signedHistory) eachRecording(t *testing.T, q summary.Question, take func(*verify.Access, *verify.Recording)) {
+func (h *signedHistory) eachRecording(t *testing.T, q summary.Question, take func(*accesscheck.Access, *accesscheck.Recording)) {
 	all := must(h.selection(t, Selection{Question: q}, h.serveAll(t, h.Events)).Recordings(t.Context()))
 	all.brokers = nil
-	if _, _, err := all.Each(t.Context(), must(all.Accesses()), func(a *verify.Access) error {
+	if _, _, err := all.Each(t.Context(), must(all.Accesses()), func(a *accesscheck.Access) error {
 		for _, rec := range a.Recordings {
 			take(a, rec)
 		}
@@ -66,7 +66,7 @@ func TestASudoRunUnderItsLoginsGrantIsShownOnce(t *testing.T) {
 	login, sudo := h.recordSudo()
 	for q, want := range map[summary.Question]broker.GrantID{{Since: h.began}: sudo.ID, {ID: string(sudo.ID)}: sudo.ID, {ID: string(login.ID)}: login.ID} {
 		var got []string
-		h.eachRecording(t, q, func(a *verify.Access, _ *verify.Recording) { got = append(got, a.ID) })
+		h.eachRecording(t, q, func(a *accesscheck.Access, _ *accesscheck.Recording) { got = append(got, a.ID) })
 		if !slices.Equal(got, []string{string(want)}) {
 			t.Errorf("%+v: shown under %v, want %s", q, got, want)
 		}
@@ -74,17 +74,17 @@ func TestASudoRunUnderItsLoginsGrantIsShownOnce(t *testing.T) {
 }
 
 func TestTheLogSaysFromWhenAShorterRetentionApplies(t *testing.T) {
-	for days, want := range map[int]verify.Kind{6: verify.Missing, 7: verify.Expired} {
+	for days, want := range map[int]accesscheck.Kind{6: accesscheck.Missing, 7: accesscheck.Expired} {
 		h := newSignedHistory(t, 1, 1)
 		h.keepRecordings(30)
 		_, sudo := h.recordSudo()
 		h.keepRecordings(1)
 		h.pass(days)
-		var got []verify.Kind
-		h.eachRecording(t, summary.Question{ID: string(sudo.ID)}, func(a *verify.Access, rec *verify.Recording) {
-			must(a.Read(rec, nil, nil, func(step verify.Step) error { got = append(got, step.Remark.Kind); return nil }))
+		var got []accesscheck.Kind
+		h.eachRecording(t, summary.Question{ID: string(sudo.ID)}, func(a *accesscheck.Access, rec *accesscheck.Recording) {
+			must(a.Read(rec, nil, nil, func(step accesscheck.Step) error { got = append(got, step.Remark.Kind); return nil }))
 		})
-		if !slices.Equal(got, []verify.Kind{want}) {
+		if !slices.Equal(got, []accesscheck.Kind{want}) {
 			t.Errorf("after %d days: %v", days, got)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -51,7 +51,7 @@ func (s *Recordings) listedGrants(ctx context.Context) map[string][]statement.Ti
 		return grants
 	}
 
-	settled := s.shared.Now.Add(-verify.Slack)
+	settled := s.shared.Now.Add(-accesscheck.Slack)
 	query := api.RecordingQuery{Host: q.Host, From: q.Since, To: min(cmp.Or(q.Until, settled), settled)}
 	for _, b := range s.brokers {
 		seen := 0
@@ -81,10 +81,10 @@ func (s *Recordings) leave(ctx context.Context, b *brokerStore, err error) {
 
 // list asks each broker which recordings it has of a grant or break-glass session. Hosts normally report each
 // recording's hash to the audit log, and list returns only the recordings for which the log has no such report.
-func (s *Recordings) list(ctx context.Context, g *subject) (all []verify.Listed) {
+func (s *Recordings) list(ctx context.Context, g *subject) (all []accesscheck.Listed) {
 	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.auditLog.Host}
 	if g.Kind != summary.ByGrant {
-		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack), To: g.until.Add(verify.Slack)}
+		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-accesscheck.Slack), To: g.until.Add(accesscheck.Slack)}
 	}
 
 	for _, b := range s.brokers {
@@ -99,7 +99,7 @@ func (s *Recordings) list(ctx context.Context, g *subject) (all []verify.Listed)
 	return all
 }
 
-func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *subject) (listed []verify.Listed, err error) {
+func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *subject) (listed []accesscheck.Listed, err error) {
 	seen := 0
 	unanchored := 0
 	_, err = b.client.Recordings(ctx, query, func(r api.Recording) error {
@@ -120,7 +120,7 @@ func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *sub
 		unanchored++
 		session, err := b.sessionOf(ctx, r)
 		if err == nil && (g.Kind == summary.ByGrant || strings.HasPrefix(g.ID, session+"@")) {
-			listed = append(listed, verify.Listed{ID: r.ID, Host: r.Host, Session: session, Began: r.Began})
+			listed = append(listed, accesscheck.Listed{ID: r.ID, Host: r.Host, Session: session, Began: r.Began})
 		}
 		return err
 	})
@@ -130,7 +130,7 @@ func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *sub
 // sessionOf returns the session id in the header of a recording's first chunk, unverified.
 func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session string, err error) {
 	_, err = b.client.Pieces(ctx, r, func(p recording.Piece) error {
-		h, _ := p.Claimed() // package verify later reports a chunk with an invalid header
+		h, _ := p.Claimed() // package accesscheck later reports a chunk with an invalid header
 		session = h.Session
 		return errEnough
 	})
@@ -142,14 +142,14 @@ func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session s
 
 // Stores returns the places on the brokers from which a recording's chunks can be read. The recording must belong to
 // the grant or session that was last passed to s.input.
-func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []verify.Store) {
+func (s *Recordings) Stores(ctx context.Context, rec *accesscheck.Recording) (all []accesscheck.Store) {
 	for _, b := range s.brokers {
 		if rec.Under != "" && b.err == nil && b.places[recordingKey{rec.Host, rec.ID}] == nil {
 			s.leave(ctx, b, b.findUnder(ctx, rec))
 		}
 		for _, place := range b.places[recordingKey{rec.Host, rec.ID}] {
-			all = append(all, verify.Store{Name: "broker " + string(b.name),
-				Pieces: func(verify.Listed) iter.Seq2[[]byte, error] { return b.pieces(ctx, place) }})
+			all = append(all, accesscheck.Store{Name: "broker " + string(b.name),
+				Pieces: func(accesscheck.Listed) iter.Seq2[[]byte, error] { return b.pieces(ctx, place) }})
 		}
 	}
 	return all
@@ -157,7 +157,7 @@ func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []v
 
 // findUnder locates a recording that the host filed under a different grant (rec.Under) from the grant that allowed the
 // session. It asks the broker for that other grant's recordings on the host, and adds them to b.places.
-func (b *brokerStore) findUnder(ctx context.Context, rec *verify.Recording) error {
+func (b *brokerStore) findUnder(ctx context.Context, rec *accesscheck.Recording) error {
 	seen := 0
 	known := maps.Clone(b.places)
 	_, err := b.client.Recordings(ctx, api.RecordingQuery{Grant: broker.GrantID(rec.Under), Host: rec.Host}, func(r api.Recording) error {

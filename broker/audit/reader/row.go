@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -21,7 +21,7 @@ import (
 
 // checkRow checks the summary that is displayed for a grant or session against the signed messages, and returns the
 // discrepancies.
-func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *verify.Access) (found []verdict.Reason, _ error) {
+func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *accesscheck.Access) (found []verdict.Reason, _ error) {
 	if proven.From == 0 { // the access could not be verified, and its own verdict says why
 		return nil, nil
 	}
@@ -58,7 +58,7 @@ type reportKey struct {
 
 // countUnlisted returns how many of the verified host reports about a grant or session would not be displayed. The
 // "own" argument lists the events that are displayed.
-func countUnlisted(row *summary.Access, own []event.Event, proven *verify.Access) (n int) {
+func countUnlisted(row *summary.Access, own []event.Event, proven *accesscheck.Access) (n int) {
 	listed := map[reportKey]bool{}
 	for _, e := range own {
 		for _, r := range claimedReport(e).Each() {

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -56,7 +56,7 @@ func TestAnOpenGrantIsVerifiedOnlyAsFarAsItsHostProves(t *testing.T) {
 			recordings := must(s.Recordings(t.Context()))
 			recordings.brokers = nil // these logs have no stores to ask
 			var played verdict.Verdict
-			_, rest, err := recordings.Each(t.Context(), must(recordings.Accesses()), func(a *verify.Access) error {
+			_, rest, err := recordings.Each(t.Context(), must(recordings.Accesses()), func(a *accesscheck.Access) error {
 				played = a.Verdict()
 				return nil
 			})

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/evidence"
 	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
@@ -280,7 +280,7 @@ func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) 
 
 func show(ctx context.Context, s *play.Show, accesses []*evidence.Access) error {
 	for _, a := range accesses {
-		stores := func(_ context.Context, rec *verify.Recording) []verify.Store { return a.Stores(rec) }
+		stores := func(_ context.Context, rec *accesscheck.Recording) []accesscheck.Store { return a.Stores(rec) }
 		if err := s.Access(ctx, a.Access, stores); err != nil {
 			return s.Finish(err)
 		}

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 )
 
@@ -37,7 +37,7 @@ type heading struct {
 	Verdict verdict.Verdict `json:"verdict,omitzero"` // set once the recording has been read
 }
 
-func newHeading(a *verify.Access, rec *verify.Recording) *heading {
+func newHeading(a *accesscheck.Access, rec *accesscheck.Recording) *heading {
 	h := &heading{Grant: a.ID, Person: a.Who, Host: rec.Host, Session: rec.Session, Service: rec.Service,
 		Account: rec.Account, Recording: rec.ID, Began: rec.Began, Begin: recording.Begin{Command: rec.Command}}
 	if a.Grant != nil {
@@ -48,7 +48,7 @@ func newHeading(a *verify.Access, rec *verify.Recording) *heading {
 
 // complete fills in the heading from the recording's first verified chunk. If both the chunk and the audit log name the
 // command that ran, the heading uses the audit log's version, which the recorded user cannot have forged.
-func (h *heading) complete(first verify.Step) {
+func (h *heading) complete(first accesscheck.Step) {
 	h.Service = first.Header.Service
 	h.Account = first.Header.Account
 	h.Began = first.Header.Began

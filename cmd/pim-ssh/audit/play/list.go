@@ -3,9 +3,9 @@ package play
 import (
 	"context"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -26,7 +26,7 @@ func (v *listView) begin(h *heading) error {
 
 func (v *listView) event(context.Context, recording.Event) error { return nil }
 
-func (v *listView) remark(verify.Remark) error { return nil }
+func (v *listView) remark(accesscheck.Remark) error { return nil }
 
 func (v *listView) end(s state) error {
 	h := v.heading

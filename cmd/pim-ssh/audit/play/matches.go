@@ -6,9 +6,9 @@ import (
 
 	"filippo.io/age"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -97,7 +97,7 @@ func (v *matchView) event(_ context.Context, e recording.Event) error {
 	return nil
 }
 
-func (v *matchView) remark(r verify.Remark) error {
+func (v *matchView) remark(r accesscheck.Remark) error {
 	if hidesText(r) {
 		v.isBroken = true
 		v.transcript.flush()

@@ -9,7 +9,7 @@ import (
 	"filippo.io/age"
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -78,6 +78,6 @@ func (o *Options) Prepare(cmd *cobra.Command, env *cli.Env, q summary.Question) 
 	return err
 }
 
-func (o Options) picks(rec *verify.Recording) bool {
+func (o Options) picks(rec *accesscheck.Recording) bool {
 	return (rec.Session == o.Recording || strings.HasPrefix(string(rec.ID), o.Recording)) && rec.Overlaps(o.question.Since, o.question.Until)
 }

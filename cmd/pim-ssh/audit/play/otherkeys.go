@@ -6,7 +6,7 @@ import (
 
 	"filippo.io/age"
 
-	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -22,7 +22,7 @@ type otherKeys struct {
 //
 // If the user gave one of the right keys and decryption still failed, add returns false. That is a real fault, because
 // it means that the host did not encrypt the chunk as the policy requires.
-func (o *otherKeys) add(r verify.Remark, identities []age.Identity) bool {
+func (o *otherKeys) add(r accesscheck.Remark, identities []age.Identity) bool {
 	isRecipient := func(identity age.Identity) bool {
 		key, is := identity.(*age.X25519Identity)
 		return is && slices.Contains(r.Recipients, key.Recipient().String())

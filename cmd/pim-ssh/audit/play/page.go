@@ -10,10 +10,10 @@ import (
 
 	"filippo.io/age"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/audit/play/screen"
@@ -228,8 +228,8 @@ const (
 	frameBytes = 128
 )
 
-func (v *pageView) remark(r verify.Remark) error {
-	if breaks(r) || r.Kind == verify.Running || r.Kind == verify.Cut {
+func (v *pageView) remark(r accesscheck.Remark) error {
+	if breaks(r) || r.Kind == accesscheck.Running || r.Kind == accesscheck.Cut {
 		v.transcript.flush()
 	}
 	text := labelOf(r) + ": " + r.Text

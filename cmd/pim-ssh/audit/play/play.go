@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -88,7 +88,7 @@ func find(ctx context.Context, s *reader.Selection) (*reader.Recordings, []*summ
 }
 
 func (s *Show) all(ctx context.Context, recordings *reader.Recordings, accesses []*summary.Access) error {
-	skipped, rest, err := recordings.Each(ctx, accesses, func(a *verify.Access) error { return s.Access(ctx, a, recordings.Stores) })
+	skipped, rest, err := recordings.Each(ctx, accesses, func(a *accesscheck.Access) error { return s.Access(ctx, a, recordings.Stores) })
 	s.NotRecorded += skipped
 	s.AddReasons(rest.Reasons...)
 	return err

@@ -17,8 +17,8 @@ import (
 	"filippo.io/age/armor"
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -86,9 +86,9 @@ func TestAnIdentityIsReadAsPeopleSaveIt(t *testing.T) {
 func TestAPieceThatARecipientCannotOpenIsNoWrongKey(t *testing.T) {
 	listed := must(age.GenerateX25519Identity())
 	other := must(age.GenerateX25519Identity())
-	locked := verify.Remark{Kind: verify.Unreadable, Recipients: []string{listed.Recipient().String()}}
+	locked := accesscheck.Remark{Kind: accesscheck.Unreadable, Recipients: []string{listed.Recipient().String()}}
 	o := otherKeys{pieces: 2}
-	if o.add(locked, []age.Identity{other, listed}) || o.add(verify.Remark{Kind: verify.Unreadable}, []age.Identity{other}) {
+	if o.add(locked, []age.Identity{other, listed}) || o.add(accesscheck.Remark{Kind: accesscheck.Unreadable}, []age.Identity{other}) {
 		t.Error("a host's fault counts as a wrong key")
 	}
 	if !o.add(locked, []age.Identity{other}) || !strings.HasPrefix(o.sentence(5), "your keys cannot decrypt 2 of 5 chunks") {
@@ -116,7 +116,7 @@ func run(t *testing.T, v view, begin recording.Begin, events ...recording.Event)
 		Began: 1, Begin: begin})
 	for _, e := range events {
 		if err = cmp.Or(err, v.event(t.Context(), e)); e.Kind == recording.KindGap {
-			err = cmp.Or(err, v.remark(verify.Remark{Kind: verify.Gap, Text: "left out"}))
+			err = cmp.Or(err, v.remark(accesscheck.Remark{Kind: accesscheck.Gap, Text: "left out"}))
 		}
 	}
 	if err := cmp.Or(err, v.end(sound), v.close()); err != nil {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -83,8 +83,8 @@ func (m matcher) isInCommand(h *heading) bool {
 }
 
 // hidesText reports whether a remark means that part of a session could not be searched.
-func hidesText(r verify.Remark) bool {
-	return breaks(r) || r.Kind == verify.Unrecorded || r.Kind == verify.Cut
+func hidesText(r accesscheck.Remark) bool {
+	return breaks(r) || r.Kind == accesscheck.Unrecorded || r.Kind == accesscheck.Cut
 }
 
 func (v *searchView) begin(h *heading) error {
@@ -129,7 +129,7 @@ func (v *searchView) event(_ context.Context, e recording.Event) error {
 	return nil
 }
 
-func (v *searchView) remark(r verify.Remark) error {
+func (v *searchView) remark(r accesscheck.Remark) error {
 	if hidesText(r) {
 		v.isBroken = true
 		v.transcript.flush()

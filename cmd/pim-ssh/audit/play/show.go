@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"strings"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -19,14 +19,14 @@ import (
 )
 
 // Stores returns the stores that hold chunks of a recording.
-type Stores func(context.Context, *verify.Recording) []verify.Store
+type Stores func(context.Context, *accesscheck.Recording) []accesscheck.Store
 
 // view is one way to display recordings. For each recording, Show calls begin, then event and remark in recorded order,
 // then end.
 type view interface {
 	begin(*heading) error
 	event(context.Context, recording.Event) error
-	remark(verify.Remark) error
+	remark(accesscheck.Remark) error
 	end(state) error
 	close() error
 }
@@ -42,13 +42,13 @@ const (
 	notSound state = "not-sound"
 )
 
-func (s state) with(r verify.Remark) state {
+func (s state) with(r accesscheck.Remark) state {
 	switch {
 	case s == notSound || r.Kind.IsFault():
 		return notSound
-	case r.Kind == verify.Running:
+	case r.Kind == accesscheck.Running:
 		return running
-	case r.Kind == verify.Expired && s == sound:
+	case r.Kind == accesscheck.Expired && s == sound:
 		return expired
 	}
 	return s
@@ -71,10 +71,10 @@ type verdictJSON struct {
 }
 
 type remarkJSON struct {
-	Type          string `json:"type"` // always "remark"
-	Grant         string `json:"grant"`
-	Fault         bool   `json:"fault"`
-	verify.Remark `json:",embed"`
+	Type               string `json:"type"` // always "remark"
+	Grant              string `json:"grant"`
+	Fault              bool   `json:"fault"`
+	accesscheck.Remark `json:",embed"`
 }
 
 // Show verifies recordings, passes them to a view, and accumulates the verdict.
@@ -111,7 +111,7 @@ func NewShow(env *cli.Env, o Options) *Show {
 
 // Access verifies and shows the recordings of a grant or break-glass session. Faults are added to the verdict, not
 // returned as errors.
-func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) error {
+func (s *Show) Access(ctx context.Context, a *accesscheck.Access, stores Stores) error {
 	if !a.IsRecorded() && len(a.Recordings) == 0 {
 		s.NotRecorded++
 		// No recordings are known, but still add the grant's own problems to the verdict. For example, a host's report
@@ -155,7 +155,7 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 	return nil
 }
 
-func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Recording, stores []verify.Store) error {
+func (s *Show) recording(ctx context.Context, a *accesscheck.Access, rec *accesscheck.Recording, stores []accesscheck.Store) error {
 	if s.options.errNoKey != nil {
 		return s.options.errNoKey
 	}
@@ -165,7 +165,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	own := verdict.Of()
 	// The heading is shown first, but needs details from the first chunk. early holds any remarks that arrive before
 	// that chunk.
-	var early []verify.Remark
+	var early []accesscheck.Remark
 	hasBegun := false
 	begin := func() error {
 		err := s.view.begin(h)
@@ -176,7 +176,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 		return err
 	}
 
-	result, err := a.Read(rec, stores, s.options.Identities, func(step verify.Step) (err error) {
+	result, err := a.Read(rec, stores, s.options.Identities, func(step accesscheck.Step) (err error) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -249,7 +249,7 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 
 // note handles a remark, which is a fault or other observation from verifying a recording. It updates the verdict, and
 // saves the remark's text for Finish to print. In JSON mode it also prints the remark at once.
-func (s *Show) note(a *verify.Access, r verify.Remark) error {
+func (s *Show) note(a *accesscheck.Access, r accesscheck.Remark) error {
 	v := verdict.Of(a.Reasons(r)...)
 	text := r.Text
 	s.add(v)
@@ -269,7 +269,7 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	// The user's keys cannot decrypt this chunk. A search prints no note for each such chunk, because the final verdict
 	// gives their number.
 	case s.options.Search != "" && isLocked:
-	case s.options.Search != "" && (r.Kind == verify.Running || r.Kind == verify.Elsewhere):
+	case s.options.Search != "" && (r.Kind == accesscheck.Running || r.Kind == accesscheck.Elsewhere):
 		s.folded++
 	case len(s.repeated) < maxRepeated || (r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated):
 		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, text))
@@ -283,7 +283,7 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	return nil
 }
 
-func labelOf(r verify.Remark) string {
+func labelOf(r accesscheck.Remark) string {
 	if r.Kind.IsFault() {
 		return "FAULT"
 	}

@@ -6,29 +6,29 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 )
 
 func TestNotesDoNotCrowdOutAFault(t *testing.T) {
 	env, written := newEnv(t)
-	a := &verify.Access{ID: "g-1"}
+	a := &accesscheck.Access{ID: "g-1"}
 	for range maxRepeated {
-		a.Remarks = append(a.Remarks, verify.Remark{Kind: verify.Expired})
+		a.Remarks = append(a.Remarks, accesscheck.Remark{Kind: accesscheck.Expired})
 	}
-	a.Remarks = append(a.Remarks, verify.Remark{Kind: verify.Missing, Text: "piece 2 is missing"})
+	a.Remarks = append(a.Remarks, accesscheck.Remark{Kind: accesscheck.Missing, Text: "piece 2 is missing"})
 	show := NewShow(env, Options{List: true})
 	if err := show.Finish(show.Access(t.Context(), a, noStores)); err == nil || !strings.Contains(written(), "piece 2 is missing") {
 		t.Errorf("%v:\n%s", err, written())
 	}
 }
 
-func noStores(context.Context, *verify.Recording) []verify.Store { return nil }
+func noStores(context.Context, *accesscheck.Recording) []accesscheck.Store { return nil }
 
 func TestTheVerdictOnAGrantByLabelSaysWhatItCannotSee(t *testing.T) {
 	env, written := newEnv(t)
-	a := &verify.Access{ID: "g-1", Grant: &broker.Grant{Labels: map[string]string{"tier": "db"}}}
+	a := &accesscheck.Access{ID: "g-1", Grant: &broker.Grant{Labels: map[string]string{"tier": "db"}}}
 	show := NewShow(env, Options{List: true})
 	if err := show.Finish(show.Access(t.Context(), a, noStores)); err != nil || !strings.Contains(written(), "hide everything from one of the hosts") {
 		t.Errorf("%v:\n%s", err, written())
@@ -41,8 +41,8 @@ func TestASudoCommandIsSearchedAsTheRecordingHasIt(t *testing.T) {
 		`psql -c "select…`:           `psql -c 'select 1; drop table "t"'`,
 	} {
 		env, written := newEnv(t)
-		h := newHeading(&verify.Access{}, &verify.Recording{Command: inRecord})
-		h.complete(verify.Step{Events: []recording.Event{recording.NewEvent(0, recording.Begin{Command: whole})}})
+		h := newHeading(&accesscheck.Access{}, &accesscheck.Recording{Command: inRecord})
+		h.complete(accesscheck.Step{Events: []recording.Event{recording.NewEvent(0, recording.Begin{Command: whole})}})
 		search := newSearchView(env, `table "t"`)
 		text := newTextView(env)
 		for _, v := range []view{search, text} {
@@ -59,10 +59,10 @@ func TestASudoCommandIsSearchedAsTheRecordingHasIt(t *testing.T) {
 
 func TestARecordingPickedByItsIDKeepsTheFaultsOfItsSession(t *testing.T) {
 	env, written := newEnv(t)
-	a := verify.Open(verify.Input{ID: "g-1", Chain: brokertest.New(t, nil).Chain})
-	a.Recordings = []*verify.Recording{{Listed: verify.Listed{ID: "abcd", Session: "s-1"}}}
-	a.Remarks = []verify.Remark{{Kind: verify.Forged, Session: "s-1", Text: "of this one"},
-		{Kind: verify.Forged, Session: "s-2", Text: "of another"}}
+	a := accesscheck.Open(accesscheck.Input{ID: "g-1", Chain: brokertest.New(t, nil).Chain})
+	a.Recordings = []*accesscheck.Recording{{Listed: accesscheck.Listed{ID: "abcd", Session: "s-1"}}}
+	a.Remarks = []accesscheck.Remark{{Kind: accesscheck.Forged, Session: "s-1", Text: "of this one"},
+		{Kind: accesscheck.Forged, Session: "s-2", Text: "of another"}}
 	show := NewShow(env, Options{List: true, Recording: "abcd"})
 	err := show.Finish(show.Access(t.Context(), a, noStores))
 	if got := written(); err == nil || !strings.Contains(got, "of this one") || strings.Contains(got, "of another") {

@@ -9,9 +9,9 @@ import (
 
 	xterm "golang.org/x/term"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/cmd/pim-ssh/audit/play/screen"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -133,7 +133,7 @@ func (p *player) flush() error {
 	return p.screen.Flush()
 }
 
-func (p *player) remark(r verify.Remark) error { return cmp.Or(p.flush(), p.textView.remark(r)) }
+func (p *player) remark(r accesscheck.Remark) error { return cmp.Or(p.flush(), p.textView.remark(r)) }
 
 func (p *player) end(s state) error { return cmp.Or(p.flush(), p.textView.end(s)) }
 

@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -138,12 +138,12 @@ func (v *textView) event(_ context.Context, e recording.Event) error {
 
 // breaks reports whether a remark marks a discontinuity, so that the data after it does not follow on from the data
 // before it.
-func breaks(r verify.Remark) bool {
-	return r.Kind == verify.Missing || r.Kind == verify.Gap || r.Kind == verify.Expired || r.Kind == verify.Unreadable
+func breaks(r accesscheck.Remark) bool {
+	return r.Kind == accesscheck.Missing || r.Kind == accesscheck.Gap || r.Kind == accesscheck.Expired || r.Kind == accesscheck.Unreadable
 }
 
-func (v *textView) remark(r verify.Remark) error {
-	if breaks(r) || r.Kind == verify.Running || r.Kind == verify.Cut {
+func (v *textView) remark(r accesscheck.Remark) error {
+	if breaks(r) || r.Kind == accesscheck.Running || r.Kind == accesscheck.Cut {
 		v.transcript.flush()
 	}
 	if !v.isJSON {

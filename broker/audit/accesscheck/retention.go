@@ -1,4 +1,4 @@
-package verify
+package accesscheck
 
 import (
 	"pim-ssh/broker/policy"

@@ -1,4 +1,5 @@
-// Package verify determines what session recordings prove to a reader who trusts only the signed policy history.
+// Package accesscheck gives the verdict on one grant or break-glass session, and on its recordings, for a reader who
+// trusts only the signed policy history.
 //
 // Open takes events from the audit log and has package hostverify check them: the grant's request and approvals, each
 // host's enrolment, and the hosts' reports, whose sequence numbers must have no gaps. Access.Read then reads a
@@ -7,4 +8,4 @@
 //
 // The package never uses files, the network or a clock, and keeps only a few chunks in memory. Read access.go first,
 // then read.go.
-package verify
+package accesscheck
