@@ -178,18 +178,23 @@ func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer
 // ownerFirst sorts the grants of a sudo run, to choose which of them is named in reports and recordings. First come
 // grants that allow any command as the run's target account, then grants of full root, and then grants with a rule that
 // may match this command. Whatever the order, the run ends as soon as any of the grants ends.
-func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
+//
+// If sudo's command line could not be parsed, it may ask for a group, which only full root allows. Full root then comes
+// first.
+func ownerFirst(grants []ledger.Grant, run sudoers.Run, isParsed bool) []ledger.Grant {
 	rank := func(g ledger.Grant) int {
 		commands := run.MayMatch(g.Sudo)
 		switch {
 		case slices.ContainsFunc(g.Sudo, policy.IsFullRoot):
 			return 1
-		case slices.Contains(commands, policy.All):
+		case slices.Contains(commands, policy.All) && isParsed:
 			return 0
-		case len(commands) > 0:
+		case slices.Contains(commands, policy.All):
 			return 2
+		case len(commands) > 0:
+			return 3
 		}
-		return 3
+		return 4
 	}
 	return slices.SortedStableFunc(slices.Values(grants), func(x, y ledger.Grant) int { return rank(x) - rank(y) })
 }

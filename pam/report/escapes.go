@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/expiry"
@@ -156,14 +157,34 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 		}
 
 		why := w.reason(stem, b, s)
-		if strings.HasPrefix(group, "/system.slice/"+expiry.DHCPScope+string(stem)) {
+		isDHCPClient := strings.HasPrefix(group, "/system.slice/"+expiry.DHCPScope+string(stem))
+		if isDHCPClient {
 			why = "the unit that keeps a restarted DHCP client running"
 		}
 		if why == "" {
 			continue
 		}
+		command := w.command(s)
 		items = append(items, fmt.Sprintf("planted: process %d: %s, uid %d, in %s, %s", pid,
-			hostprivileges.Escape(w.command(s)), uid, hostprivileges.Escape(group), why))
+			hostprivileges.Escape(text.Shorten(command, shortCommand)), uid, hostprivileges.Escape(group), why))
+		if isDHCPClient && len(command) > shortCommand {
+			items = append(items, wholeCommand(pid, command)...)
+		}
+	}
+	return items
+}
+
+// shortCommand is how much of a command line fits into an item beside the other facts about its process.
+const shortCommand = 120
+
+// wholeCommand spreads a command line over as many items as it needs. Any argument of a DHCP client can name a script,
+// which then runs as root at every lease.
+func wholeCommand(pid int, command string) (items []string) {
+	for _, word := range strings.Fields(hostprivileges.Escape(command)) {
+		if len(items) == 0 || len(items[len(items)-1])+len(word) >= statement.MaxItem {
+			items = append(items, fmt.Sprintf("planted: process %d: command line, part %d:", pid, len(items)+1))
+		}
+		items[len(items)-1] += " " + word
 	}
 	return items
 }
@@ -226,7 +247,7 @@ func (w *escapeWatcher) command(s system.Stat) string {
 	if len(line) == 0 {
 		words = []string{s.Name}
 	}
-	return text.Shorten(text.CommandLine(words), 120)
+	return text.CommandLine(words)
 }
 
 // readProc reads one of a process's files in /proc.

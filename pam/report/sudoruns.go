@@ -369,8 +369,14 @@ func (r *sudoRuns) report(s system.Session, command, why string) {
 // Older brokers reject the report of a run without a grant. With such brokers, we skip a sequence number instead, so
 // that they at least see that a report is missing.
 func (r *sudoRuns) reportUnmatched(l logLine) {
-	stem, found := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	as, err := statement.ParseAccount(l.RunAs)
+	if err != nil {
+		// sudo logs a run before it opens the PAM session. No grant runs as such an account, so the agent refused the
+		// session, and has reported that.
+		return
+	}
+
+	stem, found := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	report := statement.Report{What: statement.CommandRan, Service: "sudo", Account: as, At: statement.TimeOf(l.Started),
 		Command: l.Command, Why: "run by " + l.Caller + ", under no grant that this agent knows of"}
 	if found {
@@ -382,7 +388,7 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 			l.Command)
 	}
 
-	if err == nil && (found || r.out.host.BrokerRules() >= feature.ReportBatches) {
+	if found || r.out.host.BrokerRules() >= feature.ReportBatches {
 		r.out.Put(report)
 	} else {
 		r.out.skipNumber()

@@ -124,7 +124,7 @@ type Entry struct {
 	RunAs       string    // the account that the command runs as
 	Started     time.Time // when sudo started
 	Logged      time.Time // when sudo wrote the entry
-	Command     string    // escaped, in one line
+	Command     string    // escaped, in one line; it begins with "sudo -g GROUP" if the run chose a group
 	Argv        string    // the command's arguments as typed, each between two NULs
 	Terminal    string
 	SudoCommand string // $SUDO_COMMAND, which sub-commands inherit
@@ -137,6 +137,7 @@ type jsonEntry struct {
 	Asked   jsonTime `json:"submit_time"`
 	By      string   `json:"submituser"`
 	As      string   `json:"runuser"`
+	Group   string   `json:"rungroup"` // only with sudo -g
 	Command string   `json:"command"`
 	Args    []string `json:"runargv"`
 	Env     []string `json:"runenv"`
@@ -193,6 +194,9 @@ func isFault(reason string) bool {
 
 func (e jsonEntry) entry(ran bool) Entry {
 	words := []string{e.Command}
+	if e.Group != "" {
+		words = []string{"sudo", "-g", e.Group, e.Command}
+	}
 	if len(e.Args) > 1 {
 		words = append(words, e.Args[1:]...)
 	}
