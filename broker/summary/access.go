@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -75,6 +76,9 @@ type Access struct {
 	recorded  recorded
 	entered   statement.Hash // for a break-glass session: the hash of the host's HostEntered report
 
+	givesRoot bool                // the holder could become root, and so any other account
+	usedAs    []statement.Account // the accounts in the hosts' reports of sessions and commands
+
 	refused map[statement.HostName]statement.Time // when each agent last refused sudo; see addRefusal
 }
 
@@ -91,6 +95,15 @@ type Command struct {
 func (a *Access) People() []statement.Person {
 	return Event{Person: a.Person, Custodians: a.Custodians}.About()
 }
+
+// HasAccount reports whether a grant names an account, or was used as that account. Like sudo, it ignores case.
+func (a *Access) HasAccount(account statement.Account) bool {
+	isSame := func(other statement.Account) bool { return other.Folded() == account.Folded() }
+	return slices.ContainsFunc(slices.Concat(a.Accounts, a.SudoAs, a.usedAs), isSame)
+}
+
+// ReachesEveryAccount reports whether the access gave full root, as every break-glass or console session does.
+func (a *Access) ReachesEveryAccount() bool { return a.givesRoot || a.Kind != ByGrant }
 
 // Scope returns the names of the hosts that the access covers or, if it names none, its labels, such as tier=web.
 func (a *Access) Scope() []string { return Scope(a.Hosts, a.Labels) }
@@ -234,6 +247,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		a.Until = g.Until
 		a.Extends = g.Extends
 		a.recorded.expect(g)
+		a.givesRoot = givesRoot(g)
 		for _, rule := range g.Sudo {
 			if !slices.Contains(a.SudoAs, rule.As) {
 				a.SudoAs = append(a.SudoAs, rule.As)
@@ -259,6 +273,12 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	}
 }
 
+func givesRoot(g broker.Grant) bool {
+	isRootEquivalent := func(group policy.UnixGroup) bool { return policy.RootEquivalent(group) != "" }
+	return slices.Contains(g.Accounts, "root") || slices.ContainsFunc(g.Sudo, policy.IsFullRoot) ||
+		slices.ContainsFunc(g.Groups, isRootEquivalent)
+}
+
 func (a *Access) endEarly(how broker.Phase, row Event) {
 	a.State = string(how)
 	a.EndedAt = row.At
@@ -272,6 +292,9 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	if r.What == statement.SessionOpened || r.What == statement.CommandRan {
 		a.firstUsed = min(cmp.Or(a.firstUsed, row.Happened), row.Happened)
 		a.lastStart = max(a.lastStart, row.Happened)
+		if !slices.Contains(a.usedAs, r.Account) {
+			a.usedAs = append(a.usedAs, r.Account)
+		}
 	}
 
 	switch r.What {
@@ -402,7 +425,7 @@ func (s *Accesses) isOnHost(f *Follower, a *Access) bool {
 		last = min(last, s.q.Until-1)
 	}
 
-	wasUsed := a.lastUsed != 0 && a.lastUsed < cmp.Or(s.q.Until, math.MaxInt64)
+	wasUsed := a.lastUsed != 0 && cmp.Or(a.firstUsed, a.lastUsed) < cmp.Or(s.q.Until, math.MaxInt64)
 	selects := f.Selector(a, first, last)
 	return wasUsed || selects(s.q.Host)
 }

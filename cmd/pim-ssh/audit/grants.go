@@ -83,8 +83,8 @@ With --json --with-verdict, it is also the last line of the output.`,
 	flags.Add(cmd)
 	AddRequireCompleteFlag(cmd, &requireComplete)
 	last.add(cmd)
-	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; break-glass "+
-		"and console sessions are always listed")
+	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; full root, "+
+		"break-glass and console sessions are always listed")
 	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: csv or json if --out "+
 		"has that extension, otherwise text)")
 	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions([]string{"text", "csv", "json"},
@@ -101,27 +101,24 @@ func KeepAccount(t *term.Terminal, account statement.Account) func([]*summary.Ac
 	return func(all []*summary.Access) []*summary.Access { return keepAccount(t, all, account) }
 }
 
-// keepAccount drops the grants that do not give access to account. It keeps all break-glass and console sessions,
-// because no grant limits which accounts they could use.
+// keepAccount keeps the grants and sessions that allowed an account, or were used as that account.
 func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Account) (kept []*summary.Access) {
 	var given []statement.Account
+	isKnown := false
 	for _, a := range all {
-		if a.Kind != summary.ByGrant {
+		if a.HasAccount(account) || a.ReachesEveryAccount() {
 			kept = append(kept, a)
-			continue
 		}
-		accounts := slices.Concat(a.Accounts, a.SudoAs)
-		given = append(given, accounts...)
-		if slices.Contains(accounts, account) {
-			kept = append(kept, a)
+		if a.Kind == summary.ByGrant {
+			given = append(given, slices.Concat(a.Accounts, a.SudoAs)...)
+			isKnown = isKnown || a.HasAccount(account)
 		}
 	}
 
 	slices.Sort(given)
-	// Warn if no grant has this account. Without a warning, a typo in the account name would suggest that nobody had
-	// access.
-	if len(given) > 0 && !slices.Contains(given, account) {
-		t.Warn("none of these grants gives access to %s; they give access to %s", account, summary.Some(slices.Compact(given), ", "))
+	// Without a warning, a typo in the account name would suggest that only users with full root had access.
+	if len(given) > 0 && !isKnown {
+		t.Warn("none of these grants names the account %s; they name %s", account, summary.Some(slices.Compact(given), ", "))
 	}
 	return kept
 }
