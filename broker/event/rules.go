@@ -14,7 +14,7 @@ import (
 // not know, because its state might otherwise diverge from the other brokers'.
 //
 // Version 4 logs reasons as text, and version 5 as codes. packaging/doc/dev/formats.md lists what later versions add.
-const Rules = 9
+const Rules = 10
 
 // OldestRules is the rules version of a deployment created by release 0.1.0.
 const OldestRules = 4

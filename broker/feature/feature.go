@@ -87,3 +87,9 @@ const (
 	ExpiringScheduled   = 9 // a scheduled request expires at the end of its window
 	OwnReviews          = 9 // the only admin may close their own alerts and reviews
 )
+
+// Features of rules version 10 (release 0.7.0).
+const (
+	SilentHostRemovals = 10 // a host's removal says whether the host was silent
+	LeaverAlerts       = 10 // alerts say if a block missed, or a removed user is not blocked
+)

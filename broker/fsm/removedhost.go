@@ -59,6 +59,9 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 	if t.rules >= feature.VerifiedHostRemovals {
 		removed.Checks.Tally = t.checks.Tally
 	}
+	if t.rules >= feature.SilentHostRemovals {
+		removed.Checks.Silent = t.checks.Silent
+	}
 	t.addEvent(removed)
 	return nil
 }

@@ -255,8 +255,9 @@ func addUnready(answer *api.Unready, host statement.HostName, state hoststate.St
 
 // lastTally returns the newest signed message in which a host says how many reports it has made. When the host is
 // removed, auditors need that number to verify that the audit log has all of its reports. The result is nil unless the
-// given key, which signed the removal, is an operator's.
-func (s *Server) lastTally(ctx context.Context, name statement.HostName, key statement.Key) *statement.Proof {
+// given key, which signed the removal, is an operator's. If isSilent is true, the host may have made more reports since.
+func (s *Server) lastTally(ctx context.Context, name statement.HostName, key statement.Key) (_ *statement.Proof, isSilent bool) {
+	var logsSilence bool
 	var doc *policy.Document
 	var hosts []*fsm.EnrolledHost
 	// Ignore errors. The result is then nil, and the host is removed without the number of its reports.
@@ -264,7 +265,9 @@ func (s *Server) lastTally(ctx context.Context, name statement.HostName, key sta
 		doc = state.Chain().Current()
 		if host, isEnrolled := state.Host(name); isEnrolled && state.Rules() >= feature.VerifiedHostRemovals && doc.OperatorKey(key) {
 			hosts = append(hosts, &host)
+			logsSilence = state.Rules() >= feature.SilentHostRemovals && !sendsNoState(&host)
 		}
 	})
-	return s.gather(ctx, doc, hosts, false).newest[name].State.Tally
+	g := s.gather(ctx, doc, hosts, false)
+	return g.newest[name].State.Tally, logsSilence && !g.heardWithin(name, api.SilentAfter)
 }

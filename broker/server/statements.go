@@ -208,7 +208,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		return filed{}, err
 	}
 	if removal, is := body.(statement.Removal); is {
-		command.Checks.Tally = s.lastTally(ctx, removal.Name, key)
+		command.Checks.Tally, command.Checks.Silent = s.lastTally(ctx, removal.Name, key)
 	}
 
 	outcome, err := s.cluster.Propose(ctx, command)

@@ -185,7 +185,7 @@ func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
 	mustSay(t, dave.read(userPolicy), "# Stewards sign", recovery, strings.Fields(dave.read(".ssh/id_ed25519.pub"))[1])
 	mustSay(t, dave.mustRun(0, "account", "whoami"), "steward", "operator", "auditor")
 	mustSay(t, dave.mustRun(0, "roles"), "root")
-	mustSay(t, dave.mustRun(0, "cluster", "rules"), "9")
+	mustSay(t, dave.mustRun(0, "cluster", "rules"), "10")
 
 	chain := dave.read(userChain)
 	check(t, os.Rename(dave.file(userRecovery), dave.file("usb")))

@@ -200,7 +200,7 @@ func (s *Selection) checkHosts() (found []verdict.Reason, _ error) {
 	}
 
 	for _, m := range all {
-		m.lastTally = s.members.tallies[m.Identity]
+		m.removal = s.members.removals[m.Identity]
 		found = append(found, m.gaps...)
 		found = append(found, s.checkTail(m, end)...)
 	}

@@ -48,7 +48,7 @@ func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
 // tallyOf verifies and returns a machine's tally, its signed statement of how many reports it has made. It rejects a
 // tally that is dated in the future, because a broker could keep presenting that tally as current.
 func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
-	p := cmp.Or(m.lastTally, s.statuses.of[m.name].State.Tally)
+	p := cmp.Or(m.removal.Tally, s.statuses.of[m.name].State.Tally)
 	if p == nil {
 		return hoststate.Tally{}, false
 	}
@@ -109,10 +109,13 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 			Text: fmt.Sprintf("%s %s, so its reports from %s may be missing", m.name, fmt.Sprintf(format, args...), when)}}
 	}
 
+	// A connected host's tally is always a little old. That excuse does not hold for a host that is known to be silent.
+	wasConnected := !m.removal.Silent && tally.At >= m.Removed.Add(-hostverify.Slack)
+
 	switch {
 	case m.Token.Pool != "" && m.last.IsPowerOff() && isCounted && !tally.Backlog:
 		return nil
-	case m.Removed != 0 && isCounted && !tally.Backlog && tally.At >= min(end, m.Removed.Add(-hostverify.Slack)):
+	case m.Removed != 0 && isCounted && !tally.Backlog && (tally.At >= end || wasConnected):
 		return nil
 	case m.IsDropped:
 		next = "see the machine's own logs for that time; if it is gone, pim-ssh host remove " + string(m.name) + " excludes it from later periods"
@@ -120,6 +123,9 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	case m.Until != broker.Never:
 		next = "see the machine's own logs for that time"
 		end = min(end, m.Until)
+		if m.removal.Silent {
+			return silent("was removed at %s while it was silent", m.Until)
+		}
 		return silent("was removed at %s", m.Until)
 	case max(m.heard, m.enrolled) < s.now.Add(-maxSilence):
 		return silent("has sent no report for two days")

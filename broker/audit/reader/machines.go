@@ -20,8 +20,8 @@ type machine struct {
 	name            statement.HostName
 	enrolled        statement.Time // when the machine first enrolled
 	hostverify.Term                // the machine's latest enrolment
-	// The machine's last signed statement of how many reports it had made. It was logged with the machine's removal.
-	lastTally *statement.Proof
+	// What was logged with the machine's removal: its last signed count of its reports, and whether it was silent.
+	removal broker.ProposerChecks
 
 	progress
 }

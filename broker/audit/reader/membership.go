@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -18,13 +19,13 @@ type membership struct {
 
 	// These maps are filled in when the events of every host are read.
 	loggedUnder map[statement.Hash]uint64 // the policy revision in force when each enrolment or removal was logged
-	// For each removed machine, its last signed statement of how many reports it had made.
-	tallies map[statement.Key]*statement.Proof
+	// For each removed machine, what the brokers knew of its reports and its connection.
+	removals map[statement.Key]broker.ProposerChecks
 }
 
 func newMembership(s *Selection) *membership {
 	return &membership{selection: s, events: map[statement.HostName][]event.Event{}, loggedUnder: map[statement.Hash]uint64{},
-		tallies: map[statement.Key]*statement.Proof{}}
+		removals: map[statement.Key]broker.ProposerChecks{}}
 }
 
 // memberOf returns the host that joins, renews its enrolment or leaves in an event; "" for any other event.
@@ -119,7 +120,7 @@ func (m *membership) readPlan(p plan) error {
 		}
 
 		if removed, is := e.(*event.HostRemoved); is {
-			m.tallies[summary.Body[statement.Removal](removed.Proof).Identity] = removed.Checks.Tally
+			m.removals[summary.Body[statement.Removal](removed.Proof).Identity] = removed.Checks
 		}
 		all.Row(e)
 		return nil
