@@ -67,6 +67,10 @@ type Access struct {
 	SummedReports int `json:"summed_reports,omitzero"`
 	SummedRuns    int `json:"summed_runs,omitzero"`
 
+	// Logged is when the last use reached the audit log. It is set only if the access is listed for that time, because
+	// the log contradicts its host's clock.
+	Logged statement.Time `json:"logged,omitzero"`
+
 	Events []uint64 `json:"events"` // indexes of the audit log events that this was built from
 
 	requested uint64         // the policy revision under which the request was signed
@@ -75,6 +79,11 @@ type Access struct {
 	lastStart statement.Time // last start of a session or command, by the host's clock
 	recorded  recorded
 	entered   statement.Hash // for a break-glass session: the hash of the host's HostEntered report
+
+	// When the first and the last report of a use were logged, by the brokers' clock, and on which hosts one was logged
+	// long after its date.
+	firstLogged, lastLogged statement.Time
+	lateHosts               []statement.HostName
 
 	givesRoot bool                // the holder could become root, and so any other account
 	usedAs    []statement.Account // the accounts in the hosts' reports of sessions and commands
@@ -158,6 +167,9 @@ func (a *Access) Done() string {
 	// A grant can be used after its revocation if the host was offline and had not heard of it yet.
 	if a.State == string(broker.PhaseRevoked) && a.lastStart > a.EndedAt {
 		parts = append(parts, "still used "+a.lastStart.Std().Sub(a.EndedAt.Std()).String()+" after the revocation (by the host's clock)")
+	}
+	if a.Logged != 0 {
+		parts = append(parts, "logged at "+a.Logged.String()+" (the host's clock may have been wrong)")
 	}
 	add(a.Refusals, "refusal", "refusals")
 	add(a.Recordings, "recording", "recordings")
@@ -289,6 +301,9 @@ func (a *Access) endEarly(how broker.Phase, row Event) {
 func (a *Access) addReport(row Event, r statement.Report) {
 	row.Happened = cmp.Or(r.At, row.At)
 	a.recorded.add(row.Hosts[0], r)
+	if IsUse(r) {
+		a.noteLogged(row)
+	}
 	if r.What == statement.SessionOpened || r.What == statement.CommandRan {
 		a.firstUsed = min(cmp.Or(a.firstUsed, row.Happened), row.Happened)
 		a.lastStart = max(a.lastStart, row.Happened)
@@ -339,6 +354,9 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	case statement.HostLeft:
 		a.State = BreakglassLeft
 		a.EndedAt = row.Happened
+		if a.EndedAt < a.From { // the host's clock was set back during the session
+			a.lastUsed = row.At
+		}
 		for _, item := range r.Items {
 			if strings.HasPrefix(item, statement.ItemRecording) {
 				a.SudoRuns++
@@ -407,7 +425,7 @@ func (s *Accesses) EndedEarly(f *Follower) (found []*Access) {
 // which it ended.
 func (a *Access) span() (first, last statement.Time) {
 	end := cmp.Or(a.EndedAt, a.Until, math.MaxInt64)
-	first = min(a.From, end, cmp.Or(a.firstUsed, end))
+	first = min(a.From, end, cmp.Or(a.firstUsed, end), cmp.Or(a.firstLogged, end))
 	return first, max(first, end-1, a.lastUsed)
 }
 

@@ -23,7 +23,8 @@ import (
 type Gaps struct {
 	Reasons []verdict.Reason // a reason without a host is a gap in the whole log
 
-	logged map[broker.Stem]bool // the grants that the log does have
+	logged     map[broker.Stem]bool // the grants that the log does have
+	unenforced []Unenforced
 }
 
 // gaps returns the gaps in the audit log that could hide a grant or session that matches the query. Call it after
@@ -44,8 +45,8 @@ func (x *gatherer) gaps() (Gaps, error) {
 	unreachable := x.outOfReach(found.Reasons)
 	found.Reasons = slices.DeleteFunc(found.Reasons, func(gap verdict.Reason) bool {
 		// Ignore a gap on a host to which the policy gave the queried user or role no access. But keep it if it is a
-		// grant that the log lacks, because such a grant may not have followed the policy.
-		return unreachable[gap.Host] && gap.Code != GrantMissing
+		// grant that the log may lack, because such a grant may not have followed the policy.
+		return unreachable[gap.Host] && gap.Code != GrantMissing && gap.Code != Restored
 	})
 	return found, nil
 }
@@ -61,8 +62,9 @@ func (s *Selection) findGaps() (Gaps, error) {
 	}
 
 	ofLog, errLog := s.LogGaps()
-	hosts, errHosts := s.checkHosts()
-	found := Gaps{Reasons: slices.Concat(ofLog, hosts, s.missing.found), logged: s.missing.grants}
+	found, errHosts := s.checkHosts()
+	found.Reasons = slices.Concat(ofLog, found.Reasons, s.missing.found)
+	found.logged = s.missing.grants
 	return found, cmp.Or(errLog, errHosts)
 }
 
@@ -177,34 +179,51 @@ func (s *Selection) lastKeptBy(restore *event.EpochBegun) statement.Time {
 	return 0
 }
 
-// checkHosts looks for host reports from the period that the log lacks. It finds both gaps in a host's sequence
-// numbers, and hosts that may not have sent all their reports yet.
-func (s *Selection) checkHosts() (found []verdict.Reason, _ error) {
-	end := min(cmp.Or(s.Until, s.now), s.now)
-	if err := s.members.readAll(); err != nil || s.Since > end {
+// checkHosts looks for uses in the period that the log may lack or misdate: gaps in a host's sequence numbers, reports
+// that it may not have sent yet, a restore that it had not heard of, and a wrong clock.
+func (s *Selection) checkHosts() (found Gaps, _ error) {
+	if err := s.members.readAll(); err != nil || s.Since > s.end() {
 		return found, err
 	}
 	if s.statuses.err != nil {
 		s.logs.config.Warn("cannot ask the brokers which hosts are connected: %s", s.statuses.err)
 	}
 
-	var all []*machine
-	for _, host := range slices.Sorted(maps.Keys(s.members.events)) {
-		if s.Host == "" || host == s.Host {
-			all = append(all, machinesIn(host, s.members.all.Machines[host], s.Since, end)...)
-		}
+	hosts := []statement.HostName{s.Host}
+	if s.Host == "" {
+		hosts = slices.Sorted(maps.Keys(s.members.events))
 	}
-
-	if err := s.readReports(all, end); err != nil {
+	machines, err := s.readMachines(hosts)
+	if err != nil {
 		return found, err
 	}
+	restores, err := s.restoresFrom(min(s.log.First(), s.knownRestores.start))
 
-	for _, m := range all {
+	for _, m := range machines {
 		m.removal = s.members.removals[m.Identity]
-		found = append(found, m.gaps...)
-		found = append(found, s.checkTail(m, end)...)
+		own := slices.Concat(m.gaps, s.checkTail(m, s.end()), s.checkHeard(m, restores), s.checkClock(m))
+		found.Reasons = append(found.Reasons, own...)
 	}
-	return found, nil
+	found.unenforced = s.unenforced(machines)
+	return found, err
+}
+
+// checkHeard extends the gap of a restore for a machine that had not heard of it, and so still accepted the grants that
+// the restore lost. Its reports about them name the earlier epoch, and are logged when it reconnects.
+func (s *Selection) checkHeard(m *machine, restores []*event.EpochBegun) (found []verdict.Reason) {
+	for _, restore := range restores {
+		var heard statement.Time
+		for epoch, logged := range m.lastInEpoch {
+			if epoch < restore.Epoch && logged.Index > restore.Index {
+				heard = max(heard, logged.At)
+			}
+		}
+		if heard != 0 && s.Overlaps(restore.At, heard) {
+			found = append(found, verdict.Reason{State: verdict.Incomplete, Code: Restored, Host: m.name, From: restore.At, Until: heard,
+				Text: fmt.Sprintf("%s had not heard of a restore, so it still accepted grants that the audit log may lack", m.name)})
+		}
+	}
+	return found
 }
 
 // outOfReach returns the hosts whose missing reports do not matter to this query. Those are the hosts to which the

@@ -23,9 +23,9 @@ type Grant struct {
 
 // Answer is what a selection found, with the verdict on all of it.
 type Answer struct {
-	Grants  []Grant // oldest first
-	Gaps    Gaps    // the gaps are also among the reasons in Verdict
-	Verdict verdict.Verdict
+	Grants     []Grant // oldest first
+	Unenforced []Unenforced
+	Verdict    verdict.Verdict
 }
 
 // Answer returns the same grants and sessions as the Grants method, each with a verdict. It checks each grant against
@@ -58,7 +58,7 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	}
 	period, err := x.periodVerdict(gaps)
 
-	a := Answer{Gaps: gaps}
+	a := Answer{Unenforced: gaps.unenforced}
 	var reasons []verdict.Reason
 	for _, one := range found {
 		v, isJudged := own[one]

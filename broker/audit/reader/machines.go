@@ -39,6 +39,11 @@ type progress struct {
 	// The scan must be repeated from an earlier time, to tell whether reports from the start of the period are missing.
 	isUnrooted bool
 	gaps       []verdict.Reason
+
+	clock hostClock
+	modes []modeChange
+	// For each epoch (the number of the last restore that the machine knew of), the last report about a grant.
+	lastInEpoch map[uint64]event.Header
 }
 
 // machinesIn returns the machines that could have been in use under a host name in the given time range.
@@ -100,17 +105,36 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 	m.heard = e.At
 	if r.What == statement.HostReady {
 		m.hasTallies = hoststate.SignsTallies(r.Version)
+		m.seeMode(min(max(r.At, m.clock.reached), e.At), r.Mode)
+	}
+	if r.Grant != "" {
+		m.lastInEpoch[r.Epoch] = e.Header
 	}
 	for _, one := range r.Each() {
+		m.clock.see(e.Header, one)
 		if hostverify.IsInTurn(one) {
-			m.inOrder = one.At
-			m.isClosed = m.isClosed || one.At >= p.end
+			m.inOrder = min(one.At, e.At) // nothing happens after it was logged
+			m.isClosed = m.isClosed || m.inOrder >= p.end
 		}
 	}
 }
 
 // maxSilence is the longest that a healthy host goes without sending a report. Even an idle host reports once a day.
 const maxSilence = 2 * statement.Day
+
+// readMachines returns the period's machines that had one of these sorted names, with what their reports show.
+func (s *Selection) readMachines(hosts []statement.HostName) (all []*machine, _ error) {
+	if err := s.members.readAll(); err != nil {
+		return nil, err
+	}
+	for _, host := range hosts {
+		all = append(all, machinesIn(host, s.members.all.Machines[host], s.Since, s.end())...)
+	}
+	return all, s.readReports(all, s.end())
+}
+
+// end returns the end of the period, or the current time if that is earlier.
+func (s *Selection) end() statement.Time { return min(cmp.Or(s.Until, s.now), s.now) }
 
 // readReports reads the machines' reports around the queried period, and reads further back for the machines that need
 // it. The machines must be sorted by name.
@@ -158,7 +182,7 @@ func (s *Selection) scanReports(all []*machine, earliest, end statement.Time, is
 		p := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}
 		n := 0
 		for ; n < len(all) && all[n].name == all[0].name; n++ {
-			all[n].progress = progress{}
+			all[n].progress = progress{lastInEpoch: map[uint64]event.Header{}}
 			p.from = min(p.from, all[n].Until)
 		}
 		// Start at least two days before the period, and at least three days before now. The scan then includes a

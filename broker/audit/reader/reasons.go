@@ -21,6 +21,7 @@ const (
 	PeriodNotCovered verdict.Code = "period-not-covered"
 	GrantMissing     verdict.Code = "grant-missing" // a host reports sessions of a grant that the log lacks
 	Restored         verdict.Code = "restored"      // a restore may have lost events of the period
+	ClockWrong       verdict.Code = "clock-wrong"   // a session that a host has misdated may belong to the period
 	LogFailed        verdict.Code = "log-failed"    // the log is altered, or contradicts a checkpoint
 )
 

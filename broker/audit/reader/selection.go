@@ -256,6 +256,9 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, err
 	}
 
+	if err := s.addMisdated(sum); err != nil {
+		return nil, err
+	}
 	found := sum.Answer(f, s.now)
 	s.endedEarly = sum.EndedEarly(f)
 	switch {

@@ -62,7 +62,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			case format == "csv":
 				err = WriteGrantsCSV(&env.Results, answer.Grants)
 			case isJSON:
-				err = cmp.Or(term.JSONLines(env.Term, answer.Grants), last.print(env, answer.Verdict))
+				err = cmp.Or(term.JSONLines(env.Term, answer.Grants), last.print(env, answer.Verdict, answer.Unenforced...))
 			default:
 				printGrants(env, answer.Grants)
 			}
@@ -76,6 +76,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			}
 			TellPeriod(env, s.Covered())
 			TellVerdict(env, answer.Verdict, what, allReasons)
+			env.Term.WarnSome(UnenforcedLines(answer), allReasons)
 			return VerdictError(answer.Verdict, requireComplete)
 		},
 	}
@@ -91,6 +92,14 @@ With --json --with-verdict, it is also the last line of the output.`,
 		cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	cli.RedirectFlag(cmd, env)
 	return cmd
+}
+
+// UnenforcedLines says when the hosts of an answer did not enforce.
+func UnenforcedLines(a reader.Answer) (lines []string) {
+	for _, u := range a.Unenforced {
+		lines = append(lines, u.String())
+	}
+	return lines
 }
 
 // KeepAccount returns a filter that keeps only access to account, or nil if account is empty.

@@ -23,8 +23,9 @@ func AddRequireCompleteFlag(cmd *cobra.Command, required *bool) {
 
 // verdictLine is the last line that --with-verdict adds to a list.
 type verdictLine struct {
-	Type    string          `json:"type"` // always "verdict"
-	Verdict verdict.Verdict `json:"verdict"`
+	Type       string              `json:"type"` // always "verdict"
+	Verdict    verdict.Verdict     `json:"verdict"`
+	Unenforced []reader.Unenforced `json:"not_enforced,omitempty"`
 }
 
 // withVerdict is the --with-verdict flag. The verdict line is opt-in, because existing scripts treat every line of a
@@ -46,11 +47,11 @@ func (w withVerdict) check(isJSON bool) error {
 }
 
 // print prints the verdict line if --with-verdict was given.
-func (w withVerdict) print(env *cli.Env, v verdict.Verdict) error {
+func (w withVerdict) print(env *cli.Env, v verdict.Verdict, unenforced ...reader.Unenforced) error {
 	if !w {
 		return nil
 	}
-	return env.Term.JSON(verdictLine{"verdict", v})
+	return env.Term.JSON(verdictLine{"verdict", v, unenforced})
 }
 
 // StillOpen is displayed instead of "incomplete" if nothing is missing, but a grant or session has not ended yet. It

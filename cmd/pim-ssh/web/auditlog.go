@@ -97,10 +97,11 @@ type auditLogPage struct {
 
 // grantList is the full result of an audit query, before paging.
 type grantList struct {
-	Filter  grantFilter
-	Verdict audit.PageVerdict
-	ReadAt  statement.Time
-	grants  []reader.Grant // newest first
+	Filter     grantFilter
+	Verdict    audit.PageVerdict
+	Unenforced string // when hosts did not enforce
+	ReadAt     statement.Time
+	grants     []reader.Grant // newest first
 
 	// Complete is set if this list is only a quick preview. It is the URL from which the browser loads the full,
 	// verified list.
@@ -175,6 +176,7 @@ func (a *auditViews) find(ctx context.Context, c *cli.Connection, query url.Valu
 	slices.Reverse(answer.Grants)
 	list.grants = answer.Grants
 	list.Verdict = audit.NewPageVerdict(s, answer.Verdict, maxReasons)
+	list.Unenforced = summary.Some(audit.UnenforcedLines(answer), "; ")
 	if err == nil && isLong && list.Complete == "" {
 		a.last = list
 	}

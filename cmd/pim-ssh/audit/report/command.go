@@ -108,7 +108,7 @@ func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 		m.addAccess(g.Access)
 	}
 	m.Verdict = reader.Join(counted, answer.Verdict)
-	m.noteGaps(answer.Gaps)
+	m.noteGaps()
 	m.Shown = audit.NewPageVerdict(events, m.Verdict, maxReasons)
 	return nil
 }

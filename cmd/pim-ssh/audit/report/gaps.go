@@ -50,15 +50,26 @@ func (l *lack) Size() string {
 	return strings.Join(parts, " and ")
 }
 
-func (m *months) noteGaps(gaps reader.Gaps) {
+// noteGaps sums up the reasons of the verdict, so that the first page cannot contradict the list of those reasons.
+func (m *months) noteGaps() {
+	c := &m.Coverage
 	byHost := map[statement.HostName]*lack{}
 	byStart := func(a, b verdict.Reason) int { return cmp.Compare(a.From, b.From) }
-	for _, r := range slices.SortedStableFunc(slices.Values(gaps.Reasons), byStart) {
+	for _, r := range slices.SortedStableFunc(slices.Values(m.Verdict.Reasons), byStart) {
+		c.isUnchecked = c.isUnchecked || (r.Code == reader.EventsNotChecked && r.Grant == "")
+		if r.VerifiedUpTo != 0 { // still open, but nothing is missing
+			continue
+		}
+		if r.Host == "" && r.Code != reader.Restored && r.Code != reader.PeriodNotCovered {
+			c.Further++
+			continue
+		}
+
 		l := getOrAdd(byHost, r.Host)
 		l.Host = r.Host
 		l.isFormer = m.hosts[r.Host] == nil
 		l.Reasons = append(l.Reasons, r)
-		if r.Code == reader.Restored {
+		if r.Code == reader.Restored && r.Host == "" {
 			m.noteRestore(r)
 		}
 		if r.Code == reader.GrantMissing {
@@ -71,13 +82,6 @@ func (m *months) noteGaps(gaps reader.Gaps) {
 		l.size += l.until.Sub(from)
 	}
 
-	c := &m.Coverage
-	for _, r := range m.Verdict.Reasons {
-		c.isUnchecked = c.isUnchecked || (r.Code == reader.EventsNotChecked && r.Grant == "")
-		if byHost[r.Host] == nil && r.VerifiedUpTo == 0 {
-			c.Further++
-		}
-	}
 	c.OfLog = byHost[""]
 	delete(byHost, "")
 	c.OfHosts = slices.SortedFunc(maps.Values(byHost), func(a, b *lack) int {

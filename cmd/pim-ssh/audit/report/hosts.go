@@ -23,7 +23,8 @@ type host struct {
 	Findings []string          // the problems in the host's latest status report
 	Observed statement.Seconds // time spent in observe mode during the period
 	Released statement.Time    // when the host last stopped enforcing in the period
-	Left     statement.Time
+	Left     statement.Time    // zero if a machine had the name at the end of the period
+	Removals []statement.Time  // when each machine with this name left in the period
 	IsSilent bool
 
 	enrolled   statement.Time
@@ -35,11 +36,12 @@ type host struct {
 
 // fleet groups the hosts that were enrolled during the period by their state at its end.
 type fleet struct {
-	Count                                 int
-	Enforcing, Observing, Silent, Removed []statement.HostName
-	Interrupted                           []statement.HostName // enforcing hosts that stopped enforcing for part of the period
-	Exceptions                            []*host
-	Others                                []statement.HostName
+	Count                        int
+	Enforcing, Observing, Silent []statement.HostName
+	Removed                      []statement.HostName // once for each removal, even if the host enrolled again
+	Interrupted                  []statement.HostName // enforcing hosts that stopped enforcing for part of the period
+	Exceptions                   []*host
+	Others                       []statement.HostName
 }
 
 func (m *months) followHosts(ev event.Event, row summary.Event) {
@@ -94,6 +96,11 @@ func (m *months) noteFleet(f *summary.Follower) (unknown []statement.HostName) {
 		if last.Until < m.until {
 			h.Left = last.Until
 		}
+		for _, t := range terms {
+			if t.Until < m.until {
+				h.Removals = append(h.Removals, t.Until)
+			}
+		}
 		if h.Mode == "" && last.From < m.since {
 			unknown = append(unknown, name)
 		}
@@ -132,10 +139,12 @@ func (p *page) addHosts() {
 }
 
 func (f *fleet) add(h *host) {
-	switch {
-	case h.Left != 0:
+	for range h.Removals {
 		f.Removed = append(f.Removed, h.Name)
 		h.concern = 1
+	}
+	switch {
+	case h.Left != 0:
 	case h.IsSilent:
 		f.Silent = append(f.Silent, h.Name)
 		h.concern = 3

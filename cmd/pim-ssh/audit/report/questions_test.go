@@ -107,7 +107,8 @@ func TestEachHostIsListedWithItsMode(t *testing.T) {
 	enrol("wiped")
 
 	_, page := pageOf(t, d, log)
-	wantText(t, page, `id="enforcing">2</b> of <b id="hosts">6<`, `id="observing">1<`, `id="silent">2<`, `id="removed">1<`,
+	wantText(t, page, `id="enforcing">2</b> of <b id="hosts">6<`, `id="observing">1<`, `id="silent">2<`, `id="removed">2</b> (gone, wiped)`,
+		"Removed on Dec 3, 03:00. Enrolled again.",
 		"<td>quiet <td>enforcing as last reported on Nov 30, 23:00", "<td>wiped <td>unknown", "!<td>earlier",
 		"<td>paused <td>enforcing\n<td>Stopped enforcing on Dec 3, 00:00. Did not enforce for 3 hours.", `"names">fine<`)
 }
@@ -183,7 +184,9 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 		"598 of 600 hosts; web7 lacks 31 days, db1 lacks 60 minutes.": {gap("db1", 1, 2), gap("web7", 0, 2000)},
 		"web7 lacks up to 3 hours.":                                   {{Host: "web7", Until: start + 3*hour}},
 		"web7 lacks 1 grant.":                                         {{Host: "web7", Code: reader.GrantMissing, From: start}},
-		"The whole audit log lacks 4 hours. Apart from that":          {gap("", 1, 5)},
+		"The whole audit log lacks 4 hours. Apart from that":          {{Code: reader.Restored, From: start + hour, Until: start + 5*hour}},
+		"599 of 600 hosts; db1 lacks up to 31 days.":                  {{Host: "db1", Grant: "g-whose-end-is-missing", From: start}},
+		"complete for 600 of 600 hosts.":                              {{Host: "db1", Grant: "g-still-open", From: start, VerifiedUpTo: start + hour}},
 	} {
 		m := newMonths("December 2026", december, 1)
 		m.Now = m.until + hour
@@ -191,7 +194,8 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 		for n := range 599 {
 			m.hosts[statement.HostName(fmt.Sprint("web", n))] = &host{}
 		}
-		m.noteGaps(reader.Gaps{Reasons: reasons})
+		m.Verdict = verdict.Of(reasons...)
+		m.noteGaps()
 		if got := m.Coverage.Summary(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -202,7 +206,8 @@ func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
 	m := newMonths("December 2026", december, 1)
 	m.Now = m.until
 	m.hosts["db1"] = &host{}
-	m.noteGaps(reader.Gaps{Reasons: []verdict.Reason{{Host: "pool1", From: m.since, Until: m.since + 2*hour}}})
+	m.Verdict = verdict.Of(verdict.Reason{Host: "pool1", From: m.since, Until: m.since + 2*hour})
+	m.noteGaps()
 	wantText(t, m.Coverage.Summary(), "complete for 1 of 1 host; the former host pool1 lacks 2 hours.")
 }
 
@@ -210,7 +215,7 @@ func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
 	m := newMonths("December 2026", december, 1)
 	m.hosts["db1"] = &host{}
 	m.Verdict = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: reader.EventsNotChecked})
-	m.noteGaps(reader.Gaps{})
+	m.noteGaps()
 	wantText(t, m.Coverage.Summary(), "!complete for", "could not be checked")
 }
 
@@ -271,7 +276,8 @@ func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
 	revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
 
 	m, _ := pageOf(t, d, log)
-	m.noteGaps(reader.Gaps{Reasons: []verdict.Reason{{Code: reader.Restored, From: log.Now - hour, Until: log.Now + 20*hour}}})
+	m.Verdict = verdict.Of(verdict.Reason{Code: reader.Restored, From: log.Now - hour, Until: log.Now + 20*hour})
+	m.noteGaps()
 	if got, want := m.leavers["zoe"].When(), "Dec 1, 20:00 or earlier"; got != want {
 		t.Errorf("zoe was cut off on %q, want %q", got, want)
 	}

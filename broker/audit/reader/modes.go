@@ -1,0 +1,66 @@
+package reader
+
+import (
+	"fmt"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Unenforced is a time in which a host required no grant, because it was in observe mode or not enrolled. The audit
+// log is not meant to have what happened then, so this does not change a verdict.
+type Unenforced struct {
+	Host  statement.HostName `json:"host"`
+	From  statement.Time     `json:"from"`
+	Until statement.Time     `json:"until"`
+}
+
+func (u Unenforced) String() string {
+	return fmt.Sprintf("%s did not enforce between %s and %s, so only its own logs show who had access then", u.Host, u.From, u.Until)
+}
+
+// modeChange says that a host began or stopped to enforce.
+type modeChange struct {
+	at          statement.Time
+	isEnforcing bool
+}
+
+// setupTime is how long a new host may take to enforce without being mentioned. Every host observes while it is set up.
+const setupTime statement.Seconds = 60
+
+// seeMode notes the mode in a machine's readiness report.
+func (m *machine) seeMode(at statement.Time, mode statement.Mode) {
+	isEnforcing := mode == statement.Enforcing
+	switch n := len(m.modes); {
+	case n > 0 && m.modes[n-1].isEnforcing == isEnforcing:
+	case n == 1 && isEnforcing && at <= m.enrolled.Add(setupTime):
+		m.modes[0].isEnforcing = true
+	default:
+		m.modes = append(m.modes, modeChange{at, isEnforcing})
+	}
+}
+
+// unenforced returns when the period's machines did not enforce. Only a query for one host also gets the times before
+// an enrolment and after a removal.
+func (s *Selection) unenforced(machines []*machine) (found []Unenforced) {
+	add := func(host statement.HostName, from, until statement.Time) {
+		u := Unenforced{host, max(from, s.Since), min(until, s.end())}
+		if host != "" && u.From != 0 && u.From < u.Until {
+			found = append(found, u)
+		}
+	}
+
+	var left statement.Time
+	for _, m := range machines {
+		add(s.Host, left, m.enrolled)
+		left = m.Until
+		changes := append(m.modes, modeChange{at: m.Until})
+		for i, change := range m.modes {
+			if !change.isEnforcing {
+				add(m.name, change.at, max(change.at+1, changes[i+1].at))
+			}
+		}
+	}
+	add(s.Host, left, broker.Never)
+	return found
+}
