@@ -18,6 +18,9 @@ type baseline struct {
 	WrongCodes int            `json:",omitzero"`  // consecutive wrong TOTP codes
 	Asked      statement.Time `json:",omitzero"`  // the time of the last request; only for directory users
 	Joined     statement.Time `json:",omitzero"`  // when a revision added the user
+
+	Subject string          `json:",omitzero"` // the SSO subject of the last request or decision
+	Blocked []statement.Key `json:",omitempty"`
 }
 
 const maxNetworks = 64

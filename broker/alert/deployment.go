@@ -19,6 +19,8 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		return d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
 	}
 
+	d.observeCredentials(ev, row)
+
 	switch e := ev.(type) {
 	case *event.EpochBegun:
 		d.Rules = e.Rules
@@ -56,7 +58,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.FactorReset:
 		d.occurred(policy.FactorChange, by("pim-ssh account totp enrol"), "%s", row.Sentence())
 	case *event.KeysBlocked, *event.SubjectBlocked:
-		raised := d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
+		raised := d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", d.missedBlock(ev)+row.Sentence())
 		d.foldRepeat(raised, d.targetOfBlock(ev, row))
 	case *event.KeysUnblocked, *event.SubjectUnblocked:
 		delete(d.Subjects, subjectOf(policy.KeyBlock, d.targetOfBlock(ev, row)))
@@ -182,7 +184,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 
 		if e.StoppedBy != "" || e.Overtakes || !d.isQuiet() || !d.onlyRenews(*next) {
 			raised := d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
-				cmp.Or(summary.Some(changes, "; "), "no changes"))
+				cmp.Or(summary.Some(changes, "; "), "no changes")+d.unblockedLeavers(next))
 			d.trackBrokers(raised, next)
 		}
 	}

@@ -39,17 +39,27 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 		}
 
 		previous = e
-		holder := fsm.Signer{Person: row.Person, SignIn: row.Asker()}
-		wrong := checker.Check(e, eventcheck.Subject{Holder: holder, Role: row.Role, Custodians: row.Custodians})
-		if reported, is := e.(*event.HostReported); is && wrong == nil {
-			_, wrong = hosts.VerifyReport(reported.Proof)
-		}
-		if wrong != nil {
+		if wrong := checkEvent(checker, hosts, e, row); wrong != nil {
 			found = failure("", fmt.Errorf("event %d failed verification: %w", row.Index, wrong))
 		}
 		return take(e, row)
 	})
 	return found, err
+}
+
+// checkEvent verifies the next event against the message that a user or host signed.
+func checkEvent(checker *eventcheck.Checker, hosts *accesscheck.Log, e event.Event, row summary.Event) error {
+	holder := fsm.Signer{Person: row.Person, SignIn: row.Asker()}
+	wrong := checker.Check(e, eventcheck.Subject{Holder: holder, Role: row.Role, Custodians: row.Custodians})
+	if reported, is := e.(*event.HostReported); is && wrong == nil {
+		_, wrong = hosts.VerifyReport(reported.Proof)
+	}
+	return wrong
+}
+
+// isGenuine is checkEvent for a single event.
+func isGenuine(hosts *accesscheck.Log, e event.Event, row summary.Event) bool {
+	return checkEvent(eventcheck.New(hosts.Trust()), hosts, e, row) == nil
 }
 
 // readEnrolments loads every host's enrolment, and with it the host's key. The accesscheck.Log that it returns contains no

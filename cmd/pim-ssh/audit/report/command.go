@@ -92,6 +92,10 @@ func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 		return cli.Missing("choose another --month or --quarter", "the audit log has no events in %s", m.Name)
 	}
 
+	if err := events.EachEarlierOf(m.undecidedLeavers(), m.followCredentials); err != nil {
+		return err
+	}
+
 	events.Since = m.since
 	events.Late = false
 	if err := events.EachEarlierMode(m.noteFleet(events.Fleet()), m.noteMode); err != nil {

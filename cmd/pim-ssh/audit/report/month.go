@@ -64,6 +64,9 @@ type months struct {
 	lastUsed  map[statement.Person]statement.Time
 	residue   []summary.Event
 
+	credentials map[credential]*credentialUse
+	subjects    map[statement.Person][]credential // the SSO subjects that each user has signed with
+
 	standingByDay   []int // number of standing privileges at the end of each day so far
 	unapprovedByDay []int
 }
@@ -89,6 +92,8 @@ func newMonths(name string, start time.Time, count int) *months {
 		hosts:           map[statement.HostName]*host{},
 		leavers:         map[statement.Person]*leaver{},
 		lastUsed:        map[statement.Person]statement.Time{},
+		credentials:     map[credential]*credentialUse{},
+		subjects:        map[statement.Person][]credential{},
 		unapprovedByDay: make([]int, end.Sub(start)/statement.Day.Std()),
 	}
 }
@@ -133,6 +138,7 @@ func (m *months) add(ev event.Event, row summary.Event) {
 		m.closeDays(m.dayOf(row.At))
 		m.followRequests(ev, row)
 		m.followHosts(ev, row)
+		m.followCredentials(ev, row)
 	}
 	if m.includes(row.At) {
 		m.Events++

@@ -34,8 +34,7 @@ func (m *months) noteOversight(ev event.Event, row summary.Event) {
 	case *event.PolicyForked:
 		m.Revisions = append(m.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
 	case *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
-		proof, _ := event.ProofOf(ev)
-		m.noteBlock(proof, row)
+		m.noteBlock(ev, row)
 	case *event.GrantReviewed:
 		m.noteReview(row, string(e.Grant), fmt.Sprintf("%s, %s of %s", cli.ShortID(string(e.Grant)), row.Role, row.Person))
 	case *event.EntryReviewed:

@@ -31,7 +31,7 @@ type page struct {
 	Changes    []*change
 	Leavers    []*leaver
 	CutOff     []string
-	MayQualify []statement.Person // removed users who may still be in an eligible SSO group
+	NotCutOff  []string // users who were meant to lose access, but may still have it
 	UsedLate   []statement.Person
 	Fleet      fleet
 

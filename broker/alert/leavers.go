@@ -1,0 +1,62 @@
+package alert
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// The alerts about a block or a removal say so if the user is not really out.
+
+// observeCredentials notes which of a user's keys are blocked, and the SSO subject that they last used.
+func (d *Detector) observeCredentials(ev event.Event, row summary.Event) {
+	switch ev.(type) {
+	case *event.RequestFiled, *event.DecisionFiled:
+		if signIn := summary.SignInOf(ev, func(uint64) *policy.Document { return d.doc }); signIn != nil {
+			getOrAdd(d.People, statement.Person(row.Actor)).Subject = signIn.Subject
+		}
+	case *event.KeysBlocked, *event.KeysUnblocked:
+		proof, _ := event.ProofOf(ev)
+		block := summary.Body[statement.Block](proof)
+		user := getOrAdd(d.People, block.Of)
+		user.Blocked = slices.DeleteFunc(user.Blocked, func(key statement.Key) bool { return slices.Contains(block.Keys, key) })
+		if !block.Lift {
+			user.Blocked = append(user.Blocked, block.Keys...)
+		}
+	}
+}
+
+// missedBlock returns a prefix for the alert about a block, if the SSO user whom it names has another subject.
+func (d *Detector) missedBlock(ev event.Event) string {
+	proof, _ := event.ProofOf(ev)
+	block := summary.Body[statement.SubjectBlock](proof)
+	user := d.People[block.Of]
+	if d.Rules < feature.LeaverAlerts || !block.Of.FromDirectory() || user == nil || user.Subject == "" || user.Subject == block.Subject {
+		return ""
+	}
+	return fmt.Sprintf("the block missed the subject that %s last used, %q: ", block.Of, user.Subject)
+}
+
+// unblockedLeavers returns a suffix for the alert about a revision, if it removes users whose keys still work.
+func (d *Detector) unblockedLeavers(next *policy.Document) string {
+	var names []statement.Person
+	for name, entry := range d.doc.People {
+		works := func(key statement.Key) bool {
+			_, isStillListed := next.KeyOwner(key)
+			return !isStillListed && !slices.Contains(getOrAdd(d.People, name).Blocked, key)
+		}
+		if _, stays := next.People[name]; !stays && slices.ContainsFunc(entry.Keys, works) {
+			names = append(names, name)
+		}
+	}
+	if d.Rules < feature.LeaverAlerts || len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return "; removed, not blocked: " + summary.Some(names, ", ")
+}
