@@ -65,7 +65,7 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 		what = "changes were left behind on %s by this grant or by another that was in use; the host cannot tell which"
 	}
 
-	details := describeResidue(residue)
+	details := summary.Neutral(residue).Summary()
 	var users []statement.Person
 	var names []string
 	for _, author := range authors {
@@ -95,18 +95,6 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 	for _, change := range changes {
 		d.track(raised, change)
 	}
-}
-
-// describeResidue summarises the changes. It replaces the hosts' word "planted" with "added", because most changes are
-// innocent.
-func describeResidue(residue statement.Residue) string {
-	residue.Findings = slices.Clone(residue.Findings)
-	for i, f := range residue.Findings {
-		if rest, isAdded := strings.CutPrefix(f.Text, string(statement.ChangePlanted)+": "); isAdded {
-			residue.Findings[i].Text = "added: " + rest
-		}
-	}
-	return residue.Summary()
 }
 
 // possibleAuthors returns the grants whose holders may have made a change on a host. Grants that give root come first.

@@ -41,6 +41,7 @@ type Access struct {
 	Ticket     string               `json:"ticket"`
 	Approvers  []statement.Person   `json:"approvers"`
 	Extends    broker.GrantID       `json:"extends,omitzero"`
+	Drill      string               `json:"drill,omitzero"` // for a break-glass session that was only a drill: who announced it, and when
 
 	State      string           `json:"state"`
 	EndedAt    statement.Time   `json:"ended_at,omitzero"`
@@ -78,6 +79,7 @@ type Access struct {
 	lastUsed  statement.Time // last activity, by the host's clock; may be after a revocation
 	lastStart statement.Time // last start of a session or command, by the host's clock
 	recorded  recorded
+	changes   []string
 	entered   statement.Hash // for a break-glass session: the hash of the host's HostEntered report
 
 	// When the first and the last report of a use were logged, by the brokers' clock, and on which hosts one was logged
@@ -338,6 +340,7 @@ func (a *Access) addReport(row Event, r statement.Report) {
 			a.Unchecked++
 		} else if found.Cleared == "" {
 			a.Residue = append(a.Residue, row.Actor+": "+found.Summary())
+			a.changes = append(a.changes, row.Actor+": "+Neutral(found).Summary()+otherAuthors(found))
 		}
 	case statement.HostEntered:
 		a.Kind = BreakglassKind(r)

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"cmp"
+	"context"
 	"encoding/csv"
 	"fmt"
 	"io"
@@ -54,7 +55,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			var answer reader.Answer
 			s, err := flags.open(cmd.Context(), env, *dir)
 			if err == nil {
-				answer, err = s.Answer(cmd.Context(), KeepAccount(env.Term, statement.Account(account)))
+				answer, err = ListGrants(cmd.Context(), env.Term, s, statement.Account(account))
 			}
 			switch {
 			case err != nil:
@@ -92,6 +93,15 @@ With --json --with-verdict, it is also the last line of the output.`,
 		cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	cli.RedirectFlag(cmd, env)
 	return cmd
+}
+
+// ListGrants returns the selected grants and sessions with their verdicts, and marks drills. The account may be empty.
+func ListGrants(ctx context.Context, t *term.Terminal, s *reader.Selection, account statement.Account) (reader.Answer, error) {
+	answer, err := s.Answer(ctx, KeepAccount(t, account))
+	if err != nil {
+		return answer, err
+	}
+	return answer, s.MarkDrills(ctx, answer.Grants)
 }
 
 // UnenforcedLines says when the hosts of an answer did not enforce.

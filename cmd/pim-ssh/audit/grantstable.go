@@ -84,7 +84,7 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 		{Text: until},
 		{Text: cmp.Or(cli.List(a.Approvers), "nobody")},
 		{Text: text.Shorten(a.Ticket, widestCell)},
-		{Text: text.Shorten(a.Reason, widestCell)},
+		{Text: text.Shorten(cmp.Or(a.Reason, a.Drill), widestCell)},
 		endingCell(a),
 		{Text: done},
 	}

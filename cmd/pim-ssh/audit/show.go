@@ -42,7 +42,7 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 			if history.From > 0 && history.Err == nil {
 				env.Term.Info("the audit log was verified from event %d onwards, without the archive", history.From)
 			}
-			if err := cmp.Or(printHistory(env, newHistoryJSON(history)), history.Err); err != nil {
+			if err := cmp.Or(printHistory(env, newHistoryJSON(history, env.JSON())), history.Err); err != nil {
 				return TellFailure(env, err, nil) // the printed history already includes the verdict
 			}
 			TellVerdict(env, history.Verdict, "the history of "+history.ID, "--json lists them all")
@@ -106,9 +106,12 @@ type eventJSON struct {
 	ID       string           `json:"id"` // the event's index, or INDEX.N for the Nth host report in a batch
 }
 
-func newHistoryJSON(h reader.History) historyJSON {
+func newHistoryJSON(h reader.History, isJSON bool) historyJSON {
 	history := historyJSON{ID: h.ID, Sound: h.Err == nil, From: h.From, Verdict: h.Verdict}
 	for _, row := range h.Rows {
+		if !isJSON {
+			row.What = summary.ShownWhat(row.Event)
+		}
 		if row.Request == "" && row.Entry == "" && row.Thread() != "" {
 			row.What = strings.Replace(row.What, string(broker.RequestID(h.ID).Stem().Grant()), "it", 1)
 		}

@@ -59,7 +59,7 @@ func isMistyped(err error) bool {
 func (f grantFilter) answer(ctx context.Context, c *cli.Connection, s *reader.Selection) (reader.Answer, error) {
 	stop := s.UseCache()
 	defer stop()
-	return s.Answer(ctx, audit.KeepAccount(c.Term, statement.Account(f.Account)))
+	return audit.ListGrants(ctx, c.Term, s, statement.Account(f.Account))
 }
 
 // preview returns the matching grants faster than the "answer" method, by skipping most verification. We know only that

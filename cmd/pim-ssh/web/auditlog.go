@@ -114,6 +114,7 @@ type grantList struct {
 type auditLogRow struct {
 	reader.Grant
 	Short, Who, Where, As, ApprovedBy string
+	Sessions                          []string // the IDs of a drill's sessions, which share one row
 }
 
 func newAuditLogRow(a reader.Grant) auditLogRow {
@@ -201,12 +202,27 @@ func (a *auditViews) readAuditLog(ctx context.Context, c *cli.Connection, query 
 
 	found := list.grants
 	skip := min(layout.SkipOf(query), max(len(found)-1, 0))
-	for _, one := range found[skip:min(skip+grantsPerPage, len(found))] {
-		p.Rows = append(p.Rows, newAuditLogRow(one))
+	shown := found[skip:min(skip+grantsPerPage, len(found))]
+	for _, one := range shown {
+		p.addRow(newAuditLogRow(one))
 	}
-	p.Pager = layout.NewPager("record", p.Filter.query(), skip, len(p.Rows), grantsPerPage, len(found))
+	p.Pager = layout.NewPager("record", p.Filter.query(), skip, len(shown), grantsPerPage, len(found))
 	p.CSV = "record.csv?" + p.Filter.query().Encode()
 	return content{"Audit log", "record", p}, nil
+}
+
+// addRow adds a row to the page. The sessions of a drill share one, unless they need attention.
+func (p *auditLogPage) addRow(row auditLogRow) {
+	if row.Drill == "" || row.NeedsALook() || row.Verdict.State != verdict.Verified {
+		p.Rows = append(p.Rows, row)
+		return
+	}
+	i := slices.IndexFunc(p.Rows, func(other auditLogRow) bool { return other.Sessions != nil && other.Drill == row.Drill })
+	if i < 0 {
+		i = len(p.Rows)
+		p.Rows = append(p.Rows, row)
+	}
+	p.Rows[i].Sessions = append(p.Rows[i].Sessions, row.ID)
 }
 
 // saveGrants sends what pim-ssh audit grants --format csv prints.

@@ -56,7 +56,7 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 	if err != nil {
 		return content{}, err
 	}
-	answer, err := s.Answer(ctx, nil)
+	answer, err := audit.ListGrants(ctx, c.Term, s, "")
 	if err != nil {
 		return content{}, err
 	}
@@ -84,6 +84,7 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 		}
 		all++
 		if all > skip && len(p.Timeline) < eventsPerPage {
+			row.What = summary.ShownWhat(row)
 			p.Timeline = append(p.Timeline, row)
 		}
 		return nil

@@ -31,7 +31,6 @@ type host struct {
 	logged     statement.Time // when the host's latest status report was logged, by the brokers' clock
 	concern    int            // sort key; the table lists the highest first
 	privileges []string
-	announced  *announcement // a break-glass drill that was announced for this host and has no result yet, or nil
 }
 
 // fleet groups the hosts that were enrolled during the period by their state at its end.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/drill"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
@@ -45,7 +46,7 @@ type months struct {
 	WereRoot       []statement.Person
 	UnapprovedRoot []statement.Person
 	Unapproved     []*incident // emergency grants, break-glass sessions and console sessions
-	Drills         []*drill
+	Drills         []*reviewedDrill
 	Reviews        []*incident
 	Revisions      []revision
 	Accesses       []*summary.Access // grants and sessions that were open in the period
@@ -63,6 +64,7 @@ type months struct {
 	leavers   map[statement.Person]*leaver
 	lastUsed  map[statement.Person]statement.Time
 	residue   []summary.Event
+	drills    *drill.Finder
 
 	credentials map[credential]*credentialUse
 	subjects    map[statement.Person][]credential // the SSO subjects that each user has signed with
@@ -94,6 +96,7 @@ func newMonths(name string, start time.Time, count int) *months {
 		lastUsed:        map[statement.Person]statement.Time{},
 		credentials:     map[credential]*credentialUse{},
 		subjects:        map[statement.Person][]credential{},
+		drills:          drill.NewFinder(),
 		unapprovedByDay: make([]int, end.Sub(start)/statement.Day.Std()),
 	}
 }
@@ -152,8 +155,11 @@ func (m *months) add(ev event.Event, row summary.Event) {
 	// row.At is the brokers' time, and row.When() is the host's. Accept either, so that a wrong host clock cannot hide
 	// a session or a change.
 	if m.includes(row.At) || m.includes(row.When()) {
-		m.noteSession(ev, row)
-		if row.Report().What == statement.ResidueFound {
+		m.drills.Add(ev, row)
+		switch report := row.Report(); report.What {
+		case statement.HostEntered:
+			m.beginSession(report, row)
+		case statement.ResidueFound:
 			m.residue = append(m.residue, row)
 		}
 	}
