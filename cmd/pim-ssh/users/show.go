@@ -26,6 +26,9 @@ type Description struct {
 	Approves []statement.RoleName `json:"approves"`
 	Caveat   string               `json:"caveat,omitzero"` // why these lists may be incomplete
 
+	// Limits describes each eligibility that has dates or covers only some hosts, as in "root until …".
+	Limits []string `json:"limits,omitempty"`
+
 	eligibility []string // the roles in Eligible, with their dates and hosts
 }
 
@@ -50,11 +53,16 @@ func Describe(c *cli.Connection, user statement.Person) Description {
 	}
 
 	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
+		var own []string
 		for _, e := range doc.EligibilityOf(user, role) {
 			if e.Until == 0 || c.Clock() < e.Until {
 				d.Eligible = append(d.Eligible, role)
-				d.eligibility = append(d.eligibility, string(role)+strings.TrimPrefix(e.String(), string(e.Who)))
+				own = append(own, string(role)+strings.TrimPrefix(e.String(), string(e.Who)))
 			}
+		}
+		d.eligibility = append(d.eligibility, own...)
+		if !slices.Contains(own, string(role)) { // otherwise the user also has the role without any limit
+			d.Limits = append(d.Limits, own...)
 		}
 		// Decides takes the age of a request, because fallback approvers may approve only after it has waited for a
 		// while. Pass a huge age, so that they count as approvers too.
@@ -129,7 +137,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 				d := Describe(c, user)
 				all = append(all, d)
 				rows = append(rows, []string{string(user), cmp.Or(cli.List(d.Groups), "-"), cmp.Or(cli.List(d.Eligible), "-"),
-					cli.List(d.Duties)})
+					strings.Join(append(cli.NonEmpty(cli.List(d.Duties)), d.Limits...), "; ")})
 			}
 
 			if c.JSON() {

@@ -164,39 +164,30 @@ func optional(c *cli.Connection, headers ...string) []string {
 func exceptions(doc *policy.Document, name statement.RoleName, now statement.Time) []standingJSON {
 	role := doc.Roles[name]
 	var found []standingJSON
-	for _, e := range role.Active {
-		if e.Until != 0 && e.Until <= now {
-			continue
+	add := func(how exception, signed string, limits policy.Eligibility, who ...policy.Name) {
+		if len(who) > 0 && (limits.Until == 0 || limits.Until > now) {
+			found = append(found, standingJSON{
+				Exception: how, Role: name, Who: who, People: doc.Members(who), Hosts: hostsText(role, limits),
+				From: limits.From, Until: limits.Until, Signed: withWorkloads(doc, who, signed), Gives: policyfile.Gives(role),
+			})
 		}
-		who := []policy.Name{e.Who}
-		found = append(found, standingJSON{
-			Exception: exceptionActive, Role: name, Who: who, People: doc.Members(who), Hosts: hostsText(role, e),
-			From: e.From, Until: e.Until,
-			Signed: withWorkloads(doc, who, signedWithAnyKey), Gives: policyfile.Gives(role),
-		})
 	}
-
+	for _, e := range role.Active {
+		add(exceptionActive, signedWithAnyKey, e, e.Who)
+	}
 	if !role.NeedsNoApproval() {
 		return found
 	}
-	open := standingJSON{Exception: exceptionUnapproved, Role: name, Hosts: hostsText(role, policy.Eligibility{}),
-		Gives: policyfile.Gives(role)}
-	if role.Emergency {
-		open.Exception = exceptionEmergency
-	}
-	open.Who = append(open.Who, role.Eligible...)
-	for _, e := range role.Dated {
-		if e.Until == 0 || e.Until > now {
-			open.Who = append(open.Who, e.Who)
-		}
-	}
-	if len(open.Who) == 0 {
-		return found
-	}
 
-	open.Signed = withWorkloads(doc, open.Who, signedBy(role))
-	open.People = doc.Members(open.Who)
-	return append(found, open)
+	how := exceptionUnapproved
+	if role.Emergency {
+		how = exceptionEmergency
+	}
+	add(how, signedBy(role), policy.Eligibility{}, role.Eligible...)
+	for _, e := range role.Dated {
+		add(how, signedBy(role), e, e.Who)
+	}
+	return found
 }
 
 func hostsText(role policy.Role, e policy.Eligibility) string {
