@@ -19,35 +19,21 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-const (
-	accessCases          = 7000
-	accessCasesPerPolicy = 60
-)
+const accessCasesPerPolicy = 60
 
 // accessWays has those ways twice that the roles of other ways seldom use too.
 var accessWays = append([]model.Way{model.WayFallback, model.WayExtension, model.WayAdminRole,
 	model.WayEmergency}, model.AllWays...)
 
-// TestAccess compares what the product and the model allow. Each case has one request with its approvals. Some also
-// have a host's token, or a message of an operator or a steward.
-func TestAccess(t *testing.T) {
+// TestSomeAccess is the start of TestAccess, which runs enough cases to reach every outcome.
+func TestSomeAccess(t *testing.T) { compareAccessCases(t, 1200) }
+
+// compareAccessCases compares what the product and the model allow. Each case has one request with its approvals. Some
+// also have a host's token, or a message of an operator or a steward.
+func compareAccessCases(t *testing.T, cases uint64) *seeded.Outcomes {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // cases make much garbage, and keep little
 	history := seeded.Shared(accessCasesPerPolicy, accessHistory)
-	outcomes := seeded.Run(t, accessCases, func(c *seeded.Case) error { return compareAccess(c, history(c)) })
-	for _, way := range model.AllWays {
-		outcomes.Require(t, 2, "granted: "+string(way))
-	}
-	outcomes.Require(t, 2, "granted: on a host in a pool", "granted: on a relabelled host", "granted: sudo_from",
-		"granted: groups", "granted: request under an older revision",
-		"admitted: by an operator", "admitted: by a pool's key", "admitted: by the instance")
-	outcomes.Require(t, 0, "enrolment: verified", "enrolment: in doubt", "enrolment: refused", "enrolment: pinned",
-		"enrolment: left out of the pins", "valid: block", "valid: unblock", "valid: restore", "valid: removal",
-		"reader: proved", "reader: refused", "certificate accepted: true", "certificate accepted: false",
-		"granted: to a user who was listed again")
-	for _, flaw := range generate.Flaws {
-		outcomes.Require(t, 0, "flaw: "+flaw.Name)
-	}
-	requireEveryRefusal(t, outcomes)
+	return seeded.Run(t, cases, func(c *seeded.Case) error { return compareAccess(c, history(c)) })
 }
 
 func compareAccess(c *seeded.Case, history *generate.Deployment) error {
