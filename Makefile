@@ -94,7 +94,7 @@ test-receivers: need-root deps ## test mail and syslog against real Exim, Netty 
 soak: need-root slow-deps chaos model ## run chaos, model, the other full-length random tests, and hundreds of crashes on real machines
 	@LAB_SEED=$(SEED) .ci/suite "-tags root,slow,soak -count=1 -timeout 60m ./..." \
 	  "-tags root,slow,soak -count=1 -timeout 60m $(RACE) ./broker/server ./broker/api ./cluster/..." \
-	  "-tags lab,slow,soak -count=1 -parallel 2 -timeout 3h ./packaging/lab"
+	  "-tags lab,slow,soak -count=1 -parallel 2 -timeout 5h ./packaging/lab -witness.seed $(SEED)"
 chaos: deps ## test a cluster under random faults (SEED, SEEDS, MINUTES, JOBS); failures are saved in build/
 	@.ci/chaos $(SEED) $(or $(SEEDS),$(if $(filter-out 0,$(MINUTES)),1000000000,1000)) $(or $(MINUTES),0) $(JOBS)
 model: deps ## compare the trusted code with the model of the policy, at full length (SEED, CASES, HISTORIES)

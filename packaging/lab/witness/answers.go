@@ -1,0 +1,176 @@
+package witness
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// These are the two limits in SECURITY.md, under "Verified". Nothing else excuses a missing use.
+const (
+	lastSeconds    = 15 * time.Second
+	clockTolerance = 2 * time.Minute
+)
+
+// mayBeHidden reports whether SECURITY.md lets a verified answer lack a use in its period.
+func (d *driver) mayBeHidden(q question, u *use) bool {
+	isJustBefore := func(at time.Time) bool { return period{u.at.since, u.at.until.Add(lastSeconds)}.has(at) }
+	mayBeLost := func(g *grant) bool { return slices.ContainsFunc(d.restores, g.window.has) }
+	hasNoLoggedGrant := u.kind == byBreakglass || slices.ContainsFunc(d.allowing(u), mayBeLost)
+	if hasNoLoggedGrant && (isJustBefore(q.asked) || slices.ContainsFunc(u.host.lastChance, isJustBefore)) {
+		return true
+	}
+
+	dated := u.at.shifted(u.skew)
+	isContradicted := u.skew > 0 || dated.until.Add(clockTolerance).Before(d.began)
+	switch {
+	case u.skew == 0:
+		return false
+	case isContradicted: // the use then counts for the time at which its host reported it
+		return isJustBefore(q.until)
+	}
+	return !q.contains(dated)
+}
+
+// required returns the uses that a verified answer must contain.
+func (d *driver) required(q question) []*use {
+	return slices.DeleteFunc(slices.Clone(d.uses), func(u *use) bool {
+		hasOtherRole := func(g *grant) bool { return g.name != q.role }
+		hasRole := q.role == "" || (u.kind != byBreakglass && !slices.ContainsFunc(d.allowing(u), hasOtherRole))
+		matches := hasRole && (q.user == "" || slices.Contains(u.users, q.user)) && cmp.Or(q.host, u.host.name) == u.host.name &&
+			(cmp.Or(q.account, u.account) == u.account || u.kind == byBreakglass)
+		return !matches || !q.contains(u.at) || d.mayBeHidden(q, u)
+	})
+}
+
+// answer is a verified answer.
+type answer struct {
+	*driver
+	q    question
+	rows []line
+	text string
+}
+
+func (a answer) lacks(u *use) {
+	a.fail("a verified answer lacks a "+string(u.kind)+a.circumstances(u), "%s\n%s", u, a.text)
+}
+
+// circumstances tells failures with different causes apart, so that the first does not hide the others.
+func (a answer) circumstances(u *use) string {
+	switch {
+	case u.skew != 0:
+		return " with a wrong date"
+	case a.q.account != "" && u.kind != byBreakglass:
+		return " under --account"
+	case u.wasCut:
+		return " on a host that was cut off"
+	}
+	return ""
+}
+
+func (a answer) isAllowed(u *use, row line) bool {
+	return slices.ContainsFunc(a.allowing(u), func(g *grant) bool { return g.id == row.ID })
+}
+
+// checkRows checks the output of audit grants.
+func (a answer) checkRows() {
+	for _, row := range a.rows {
+		isOfUser := cmp.Or(a.q.user, row.Person) == row.Person || slices.Contains(row.Custodians, a.q.user)
+		if !isOfUser || cmp.Or(a.q.role, row.Role) != row.Role {
+			a.fail("a verified answer ignores a filter", "%s\n%s", row.ID, a.text)
+		}
+	}
+
+	for _, u := range a.required(a.q) {
+		a.counts["uses looked for"]++
+		if !a.take(u) {
+			a.lacks(u)
+		}
+	}
+}
+
+// take reports whether a row shows a use. It takes a login off the row's count, so that each is found only once.
+func (a answer) take(u *use) bool {
+	for i, row := range a.rows {
+		switch u.kind {
+		case bySudo:
+			if a.hasCommand(row, u) {
+				return true
+			}
+		case byRootsSudo, byGroup:
+			if a.isAllowed(u, row) {
+				return true
+			}
+		case byLogin, byBreakglass:
+			if row.Logins > 0 && (a.isAllowed(u, row) || isSession(row, u)) {
+				a.rows[i].Logins--
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (a answer) hasCommand(row line, u *use) bool {
+	for _, c := range row.Commands {
+		if !strings.Contains(c.Command, u.marker) {
+			continue
+		}
+		if !a.isAllowed(u, row) {
+			a.fail("a sudo run is under a grant that did not allow it", "%s\n%s", u, a.text)
+		}
+		if c.Host != u.host.name || c.Account != u.account || !strings.Contains(c.Command, u.group) {
+			a.fail("a sudo run has the wrong host, account or group", "%s\n%s", u, a.text)
+		}
+		return true
+	}
+	return false
+}
+
+func isSession(row line, u *use) bool {
+	dated := u.at.shifted(u.skew)
+	if u.skew > 0 { // a host reports no date in its own future
+		dated.since = u.at.since
+	}
+	return strings.HasSuffix(row.ID, "@"+u.host.name) && slices.Equal(row.Custodians, u.users) && dated.widened(time.Second).has(row.From)
+}
+
+// checkModes checks that the answer names each host that was in observe mode.
+func (a answer) checkModes(last line) {
+	for _, h := range a.hosts {
+		isNamed := slices.Contains(last.NotEnforced, struct{ Host string }{h.name})
+		mustBeNamed := func(at time.Time) bool {
+			reported := period{at, at}.widened(lastSeconds)
+			return a.q.contains(reported) && !reported.has(a.q.asked) && !slices.ContainsFunc(h.lastChance, reported.has)
+		}
+		if !isNamed && cmp.Or(a.q.host, h.name) == h.name && slices.ContainsFunc(h.observed, mustBeNamed) {
+			a.fail("a verified answer does not say that a host observed", "%s\n%s", h.name, a.text)
+		}
+	}
+}
+
+// checkIDs checks an answer whose rows have only IDs.
+func (a answer) checkIDs() {
+	for _, u := range a.required(a.q) {
+		a.counts["uses looked for"]++
+		i := slices.IndexFunc(a.rows, func(row line) bool {
+			return a.isAllowed(u, row) || (u.kind == byBreakglass && strings.HasSuffix(row.ID, "@"+u.host.name))
+		})
+		if i < 0 {
+			a.lacks(u)
+		} else if u.kind == byBreakglass {
+			a.rows[i].ID = "" // each session needs a row of its own
+		}
+	}
+}
+
+// checkEvidence checks an evidence folder, given the signed messages in it.
+func (a answer) checkEvidence(messages string) {
+	a.checkIDs()
+	for _, u := range a.required(a.q) {
+		if u.kind == bySudo && !strings.Contains(messages, u.marker) {
+			a.lacks(u)
+		}
+	}
+}

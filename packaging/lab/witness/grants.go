@@ -1,0 +1,144 @@
+package witness
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// role is what policy.yaml lets the holder of a role do.
+type role struct {
+	name     string
+	login    string // the account that it logs in to
+	sudoAs   string // the account as which it runs any command; root can also choose any other, and a group
+	sudoFrom string // the account that calls sudo, if that is not the holder's own
+	group    string
+}
+
+var roles = []role{
+	{name: "root", sudoAs: "root"},
+	{name: "postgres", login: "postgres", sudoAs: "postgres"},
+	{name: "root-login", login: "root"},
+	{name: "recorded", login: "root", sudoAs: "root"},
+	{name: "deploy", login: "deploy", sudoAs: "postgres", sudoFrom: "deploy"},
+	{name: "logs", group: "adm"},
+}
+
+// leavers are the users who may be blocked or removed. alice always stays.
+var leavers = []string{"erin", "mallory"}
+
+// grant is a request that was approved.
+type grant struct {
+	role
+	id, user string
+	hosts    []string // for a request by label, all hosts
+	window   period   // from before the request to the latest possible expiry
+	isEnded  bool     // somebody has ended it, but a host may not know that
+}
+
+// work is what happens in every round.
+var work = []step{
+	{5, (*driver).request},
+	{52, (*driver).useGrant},
+	{24, (*driver).breakGlass},
+	{4, (*driver).extend},
+	{5, (*driver).endEarly},
+	{5, (*driver).leave},
+	{5, (*driver).idle},
+}
+
+func (d *driver) request(h *host) {
+	r := pick(d, roles[0], roles[1], pick(d, roles[2:]...))
+	g := &grant{role: r, user: pick(d, "alice", "alice", "alice", pick(d, leavers...)), hosts: []string{h.name}}
+	target := "@" + h.name
+	switch {
+	case d.happens(15):
+		g.hosts = Hosts
+		target = " --label tier=" + pick(d, "db", "web")
+	case d.happens(15):
+		g.hosts = Hosts
+		target = "@" + strings.Join(Hosts, ",")
+	}
+	d.obtain(g, "request "+r.name+target, pick[time.Duration](d, 8, 40, 40, 60)*time.Second, time.Time{})
+}
+
+// obtain files a request, has it approved, and fetches its certificate. The window starts no earlier than start.
+func (d *driver) obtain(g *grant, command string, length time.Duration, start time.Time) {
+	g.window.since = time.Now()
+	filed := d.act(g.user, "%s --for %s --why %s --no-wait --quiet", command, length, d.newName("task"))
+	request := strings.TrimSpace(filed.Out)
+	if filed.Code != 0 || d.act("bob", "approve --yes --quiet %s", request).Code != 0 {
+		return
+	}
+
+	g.id = "g-" + strings.TrimPrefix(request, "r-")
+	g.window.until = time.Now().Add(max(0, time.Until(start)) + length + time.Second)
+	d.grants = append(d.grants, g)
+	if g.login != "" && start.IsZero() {
+		d.act(g.user, "cert %s", g.id)
+	}
+}
+
+// grantOn returns a random grant that may work on a host, or nil.
+func (d *driver) grantOn(h *host) *grant {
+	open := slices.DeleteFunc(slices.Clone(d.grants), func(g *grant) bool {
+		return !slices.Contains(g.hosts, h.name) || !g.window.has(time.Now()) || (g.isEnded && !h.isCut)
+	})
+	if len(open) == 0 {
+		return nil
+	}
+	return open[max(d.random.IntN(len(open)), d.random.IntN(len(open)))] // more often a recent one
+}
+
+func (d *driver) extend(h *host) {
+	if g := d.grantOn(h); g != nil {
+		d.obtain(&grant{role: g.role, user: g.user, hosts: g.hosts}, "extend "+g.id, 20*time.Second, d.lastExpiry())
+	}
+}
+
+func (d *driver) lastExpiry() (last time.Time) {
+	for _, g := range d.grants {
+		if g.window.until.After(last) {
+			last = g.window.until
+		}
+	}
+	return last
+}
+
+func (d *driver) endEarly(h *host) {
+	if g := d.grantOn(h); g != nil {
+		d.end(g)
+	}
+}
+
+func (d *driver) end(g *grant) {
+	g.isEnded = true
+	if d.happens(50) {
+		d.act(g.user, "cancel %s --yes --no-wait", g.id)
+	} else {
+		d.act("dave", "revoke %s --why done --no-wait", g.id)
+	}
+}
+
+func (d *driver) leave(*host) {
+	const block = "block %s --why left"
+	d.act("dave", pick(d, block, block, "unblock %s --why back", "user remove %s --yes"), pick(d, leavers...))
+}
+
+// idle lets time pass, so that questions can tell steps apart.
+func (d *driver) idle(*host) { time.Sleep(2 * time.Second) }
+
+// allows reports whether a use could have happened under a grant.
+func (g *grant) allows(u *use) bool {
+	if !slices.Contains(u.users, g.user) || !slices.Contains(g.hosts, u.host.name) || !g.window.overlaps(u.at) {
+		return false
+	}
+	switch u.kind {
+	case bySudo:
+		isCaller := u.caller == g.sudoFrom || (u.caller == g.user && g.sudoFrom == "")
+		return isCaller && (g.sudoAs == "root" || (g.sudoAs == u.account && u.group == ""))
+	case byGroup:
+		return g.group == u.group
+	}
+	return g.id == u.certificate
+}

@@ -1,0 +1,159 @@
+package witness
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// question is a period and filters. An empty filter matches everything.
+type question struct {
+	period
+	user, role, host, account string
+	isEvidence, noIndex       bool
+	asked                     time.Time
+}
+
+func (q question) flags() string {
+	flags := "--since " + timestamp(q.since)
+	if !q.until.Equal(forever) {
+		flags += " --until " + timestamp(q.until)
+	}
+	for _, filter := range [][2]string{{"user", q.user}, {"role", q.role}, {"host", q.host}, {"account", q.account}} {
+		if filter[1] != "" {
+			flags += " --" + filter[0] + " " + filter[1]
+		}
+	}
+	if q.noIndex {
+		flags += " --no-index"
+	}
+	return flags
+}
+
+// randomQuestion is about the time around a use, more often a recent one. Most of its filters match that use, because a
+// narrow question is the most likely to be verified.
+func (d *driver) randomQuestion() (q question) {
+	u := pick(d, d.uses[max(0, len(d.uses)-pick(d, 20, 20, 1000)):]...)
+	distance := func() time.Duration { return pick[time.Duration](d, 0, 0, 0, 1, 3, 20, 20, 3600) * time.Second }
+	q.since = u.at.since.Truncate(time.Second).Add(-distance())
+	q.until = u.at.until.Truncate(time.Second).Add(time.Second + distance())
+	if d.happens(10) {
+		q.until = forever
+	}
+
+	if d.happens(10) {
+		u = pick(d, d.uses...)
+	}
+	q.user = pick(d, "", pick(d, u.users...))
+	q.host = pick(d, "", u.host.name, u.host.name)
+	if allowing := d.allowing(u); len(allowing) > 0 && d.happens(35) {
+		q.role = pick(d, allowing...).name
+	}
+	q.noIndex = d.happens(25)
+	q.isEvidence = d.happens(6)
+	if !q.isEvidence && d.happens(45) {
+		q.account = u.account
+	}
+	return q
+}
+
+func (d *driver) allowing(u *use) []*grant {
+	return slices.DeleteFunc(slices.Clone(d.grants), func(g *grant) bool { return !g.allows(u) })
+}
+
+// line has the released JSON fields that the driver reads, of a row or of an answer's last line.
+type line struct {
+	ID, Kind, Person, Role string
+	Custodians             []string
+	From                   time.Time
+	Logins                 int
+	Commands               []struct{ Host, Account, Command string }
+	Accesses               []line
+	NotEnforced            []struct{ Host string } `json:"not_enforced"`
+	Verdict                struct {
+		State   string
+		Reasons []struct{ Code, Host string }
+	}
+}
+
+func (d *driver) decode(got labtest.Result) (lines []line) {
+	for decoder := json.NewDecoder(strings.NewReader(got.Out)); decoder.More(); {
+		var l line
+		if err := decoder.Decode(&l); err != nil {
+			d.t.Fatalf("%v in:\n%s", err, got.Out)
+		}
+		lines = append(lines, l)
+	}
+	return lines
+}
+
+// ask checks the answer to a question. While reports may be on their way, it repeats a question that must be verified.
+func (d *driver) ask(q question) {
+	const falseDoubt = "a period without a fault is not verified"
+	d.counts["questions"]++
+	for began := time.Now(); ; d.idle(nil) {
+		state, got := d.askOnce(q)
+		switch {
+		case state != "incomplete" || d.mayBeIncomplete(q):
+			d.counts["answers: "+state]++
+			return
+		case time.Since(began) > patience || d.counts["failure: "+falseDoubt] > 0:
+			d.fail(falseDoubt, "%s\n%s", q.flags(), got.Err)
+			return
+		}
+	}
+}
+
+func (d *driver) askOnce(q question) (state string, got labtest.Result) {
+	const exitMissing = 4
+	folder := "/tmp/" + d.newName("evidence")
+	command := "grants --with-verdict"
+	if q.isEvidence {
+		command = "evidence --out " + folder + pick(d, "", " --all-reports")
+	}
+	q.asked = time.Now()
+	got = d.pim("frank", "audit %s --json %s", command, q.flags())
+	lines := d.decode(got)
+	if q.isEvidence && got.Code == exitMissing {
+		return "no evidence", got
+	}
+	if got.Code != 0 || len(lines) == 0 || lines[len(lines)-1].Verdict.State == "failed" {
+		d.fail("an honest log fails", "%s %s\n%s", command, q.flags(), got.Err)
+		return "failed", got
+	}
+
+	last := lines[len(lines)-1]
+	a := answer{d, q, lines[:len(lines)-1], command + " " + q.flags() + "\n" + got.Out}
+	switch {
+	case last.Verdict.State != "verified":
+	case q.isEvidence:
+		a.rows = last.Accesses
+		a.checkEvidence(d.root("desk", "cat "+folder+"/statements/*.json"))
+	default:
+		a.checkRows()
+		a.checkModes(last)
+	}
+	return last.Verdict.State, got
+}
+
+// mayBeIncomplete reports whether a fault overlaps a question, or one of the grants in its period.
+func (d *driver) mayBeIncomplete(q question) bool {
+	for _, h := range d.hosts {
+		if cmp.Or(q.host, h.name) != h.name {
+			continue
+		}
+		for _, fault := range h.faults {
+			joins := func(g *grant) bool {
+				return slices.Contains(g.hosts, h.name) && g.window.overlaps(fault) && g.window.widened(time.Second).overlaps(q.period)
+			}
+			if q.overlaps(fault) || slices.ContainsFunc(d.grants, joins) {
+				return true
+			}
+		}
+	}
+	return !d.isRepaired
+}

@@ -1,0 +1,166 @@
+package witness
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// Hosts are the hosts that the lab must have. It must also have one broker, and this folder's policy.yaml.
+var Hosts = []string{"db1", "web1", "h3"}
+
+const (
+	stepsPerRound     = 18
+	questionsPerRound = 75
+	patience          = 2 * time.Minute
+)
+
+// Counts says how often a run reached each outcome, such as "verified answers" or "event GrantRevoked".
+type Counts map[string]int
+
+// driver is one run, and all that it knows to have happened.
+type driver struct {
+	*labtest.Lab
+	t      *testing.T
+	random *rand.Rand
+	counts Counts
+	began  time.Time
+	names  int
+
+	hosts    []*host
+	grants   []*grant
+	uses     []*use
+	backup   string
+	restores []time.Time
+
+	lastVisit  time.Time // see visitEveryHost
+	isRepaired bool      // the round's steps are over
+}
+
+// Run plays some rounds. The first has no faults, and each later one has a random few kinds. The seed fixes the choices,
+// but not their timing.
+func Run(t *testing.T, lab *labtest.Lab, seed uint64, rounds int) Counts {
+	d := &driver{Lab: lab, t: t, random: rand.New(rand.NewPCG(seed, 0)), counts: Counts{}}
+	d.began = time.Now()
+	d.setUp()
+	d.playRound(nil)
+	d.retire(pick(d, d.hosts...))
+	for range rounds - 1 {
+		d.takeBackups()
+		d.playRound(d.chooseFaults())
+	}
+	d.countEvents()
+	return d.counts
+}
+
+func (d *driver) playRound(chosen []step) {
+	d.isRepaired = false
+	present := slices.DeleteFunc(slices.Clone(d.hosts), func(h *host) bool { return h.isGone })
+	focus := pick(d, present...) // most steps go to one host, so that they affect each other
+	play := func(s step) {
+		h := focus
+		if d.happens(15) {
+			h = pick(d, present...)
+		}
+		if !h.isGone {
+			s.run(d, h)
+		}
+	}
+	var weighted []step
+	for _, s := range work {
+		weighted = append(weighted, slices.Repeat([]step{s}, s.percent)...)
+	}
+
+	for range 3 {
+		d.request(focus)
+	}
+	for i := range len(chosen) + 1 {
+		for range max(4, stepsPerRound/(len(chosen)+1)) {
+			play(pick(d, weighted...))
+		}
+		d.ask(d.randomQuestion())
+		if i < len(chosen) {
+			play(chosen[i])
+		}
+	}
+
+	d.repair()
+	for range questionsPerRound {
+		d.ask(d.randomQuestion())
+	}
+	d.askReport()
+}
+
+// step is one thing that can happen on or to a host.
+type step struct {
+	percent int // of all work; for a fault, of the rounds
+	run     func(*driver, *host)
+}
+
+func pick[T any](d *driver, all ...T) T { return all[d.random.IntN(len(all))] }
+
+func (d *driver) happens(percent int) bool { return d.random.IntN(100) < percent }
+
+func (d *driver) newName(prefix string) string {
+	d.names++
+	return fmt.Sprintf("%s%04d", prefix, d.names)
+}
+
+func (d *driver) logf(format string, args ...any) {
+	d.t.Logf("%s %s", time.Now().UTC().Format("15:04:05.0"), fmt.Sprintf(format, args...))
+}
+
+// fail fails the test, and continues. It gives the details only for the first failure of each kind.
+func (d *driver) fail(kind, format string, args ...any) {
+	d.counts["failure: "+kind]++
+	if d.counts["failure: "+kind] == 1 {
+		d.t.Errorf("FAILURE: %s: %s", kind, fmt.Sprintf(format, args...))
+	}
+}
+
+// pim runs pim-ssh as a user. No argument may contain a space.
+func (d *driver) pim(user, format string, args ...any) labtest.Result {
+	return d.As(d.t, user, strings.Fields("pim-ssh "+fmt.Sprintf(format, args...))...)
+}
+
+// act is pim for a command that changes something. Random commands are often refused, so that is only logged.
+func (d *driver) act(user, format string, args ...any) labtest.Result {
+	got := d.pim(user, format, args...)
+	refusal := ""
+	if got.Code != 0 {
+		refusal = ": " + got.Err
+	}
+	d.logf("%s: %s%s", user, fmt.Sprintf(format, args...), refusal)
+	return got
+}
+
+// root runs a script on a machine. It must succeed.
+func (d *driver) root(machine, script string) string {
+	return d.Exec(d.t, machine, "sh", "-ec", script).Want(d.t, 0).Out
+}
+
+// period includes both of its ends.
+type period struct{ since, until time.Time }
+
+var forever = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func (p period) overlaps(other period) bool {
+	return !p.since.After(other.until) && !other.since.After(p.until)
+}
+
+func (p period) contains(other period) bool {
+	return !other.since.Before(p.since) && !other.until.After(p.until)
+}
+
+func (p period) has(at time.Time) bool { return p.contains(period{at, at}) }
+
+func (p period) widened(by time.Duration) period { return period{p.since.Add(-by), p.until.Add(by)} }
+
+func (p period) shifted(by time.Duration) period { return period{p.since.Add(by), p.until.Add(by)} }
+
+func timestamp(at time.Time) string { return at.UTC().Format(time.RFC3339) }

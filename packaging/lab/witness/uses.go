@@ -1,0 +1,156 @@
+package witness
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/packaging/test/wait"
+)
+
+type useKind string
+
+const (
+	byLogin      useKind = "login"
+	byGroup      useKind = "login with a group"
+	bySudo       useKind = "sudo run"
+	byRootsSudo  useKind = "sudo run in a root login" // needs no grant of its own, so its command is not reported
+	byBreakglass useKind = "break-glass session"
+)
+
+// use is a login or sudo run on an enforcing host. Its accounts, group and certificate come from sshd's and sudo's logs.
+type use struct {
+	kind   useKind
+	host   *host
+	users  []string // whose keys the driver used
+	at     period
+	skew   time.Duration // of the date that break-glass saw
+	wasCut bool
+
+	caller, account, group string
+	certificate            string // the grant that sshd names
+	marker                 string // a word of the command that no other has
+}
+
+func (u *use) String() string {
+	return fmt.Sprintf("the %s %s by %s as %s:%s on %s at %s (skew %s)", u.kind, u.marker, u.users, u.account, u.group, u.host.name,
+		timestamp(u.at.since), u.skew)
+}
+
+// ssh returns a command that runs ssh without prompts. It gets a pipe of its own, which it may leave non-blocking.
+func ssh(args ...string) []string {
+	return append([]string{"bash", "-o", "pipefail", "-c", `ssh -o BatchMode=yes -o ConnectTimeout=30 "$@" 2>&1 | cat`, "-"}, args...)
+}
+
+// useGrant tries something that one of the host's grants allows, or now and then something that it may not.
+func (d *driver) useGrant(h *host) {
+	if d.grantOn(h) == nil {
+		d.request(h)
+	}
+	g := d.grantOn(h)
+	if g == nil {
+		return
+	}
+
+	account := cmp.Or(g.login, g.user)
+	sudo := ""
+	anyOptions := pick(d, "", "-u postgres", "-u postgres", "--user=postgres", "-u deploy") + pick(d, "", " -i", " -g shadow")
+	if d.happens(4) {
+		anyOptions = `-u odd\$`
+	}
+	switch {
+	case g.sudoAs != "" && (g.login == "" || d.happens(65)):
+		account = cmp.Or(g.sudoFrom, g.user)
+		sudo = "sudo -n " + pick(d, "-u "+g.sudoAs, "-iu "+g.sudoAs, anyOptions)
+		if g.sudoAs == "root" {
+			sudo = "sudo -n " + anyOptions
+		}
+	case g.login == "root" && d.happens(50):
+		sudo = "sudo -n " + anyOptions
+	}
+	d.logIn(h, g.user, account, sudo)
+}
+
+// logIn runs a command over ssh, perhaps with sudo, and notes the uses. It reports whether the login succeeded.
+func (d *driver) logIn(h *host, user, account, sudo string) bool {
+	u := use{host: h, users: []string{user}, marker: d.newName("mark")}
+	u.at.since = time.Now()
+	got := d.As(d.t, user, ssh(account+"@"+h.name, "id; "+sudo+" echo "+u.marker)...)
+	u.at.until = time.Now()
+	d.logf("%s: ssh %s@%s %s echo %s: exit code %d", user, account, h.name, sudo, u.marker, got.Code)
+	if !strings.Contains(got.Out, "uid=") {
+		return false
+	}
+
+	accepted := d.awaitLine(&u, "sshd", "Accepted publickey for "+account)
+	u.account = find(` for (\S+) from `, accepted)
+	u.certificate = find(` ID \S*(g-[a-z2-7]{26})`, accepted)
+	u.group = find(`\((adm)\)`, got.Out)
+	if u.certificate != "" {
+		d.note(u, byLogin)
+	} else if u.group != "" {
+		d.note(u, byGroup)
+	}
+
+	// sudo logs a run before PAM can refuse it, so only the output shows that it really ran.
+	if sudo != "" && strings.Contains(got.Out, "\n"+u.marker) {
+		ran := d.awaitLine(&u, "sudo", u.marker)
+		u.caller = find(`(?:"submituser":"|^ *)(\w+)`, ran)
+		u.account = find(`(?:"runuser":"|; USER=)([^" ]+)`, ran)
+		u.group = find(`(?:"rungroup":"|; GROUP=)([^" ]+)`, ran)
+		if u.caller == "root" {
+			d.note(u, byRootsSudo)
+		} else {
+			d.note(u, bySudo)
+		}
+	}
+	return true
+}
+
+func (d *driver) breakGlass(h *host) {
+	const key = "-i/root/custodians/"
+	u := use{host: h, users: pick(d, []string{"c1", "c2"}, []string{"c1", "c3"}, []string{"c2", "c3"}), skew: h.skew,
+		marker: d.newName("mark")}
+	u.at.since = time.Now()
+	got := d.Exec(d.t, "desk", ssh(key+u.users[0], key+u.users[1], "breakglass@"+h.name, "sudo -n echo "+u.marker)...)
+	u.at.until = time.Now()
+	d.logf("%s: break-glass on %s, %s: exit code %d", u.users, h.name, u.marker, got.Code)
+	if strings.Contains(got.Out, u.marker) {
+		u.account = find(` for (\S+) from `, d.awaitLine(&u, "sshd", "Accepted publickey for breakglass"))
+		d.note(u, byBreakglass)
+	}
+}
+
+func (d *driver) note(u use, kind useKind) {
+	if u.host.isObserving {
+		return
+	}
+	u.kind = kind
+	u.wasCut = u.host.isCut
+	d.uses = append(d.uses, &u)
+	d.counts["uses: "+string(kind)]++
+	if kind != byBreakglass && !slices.ContainsFunc(d.grants, func(g *grant) bool { return g.allows(&u) }) {
+		d.fail("no grant allowed a use", "%s", &u)
+	}
+}
+
+// awaitLine returns the last line with some text that a program has logged since a use began.
+func (d *driver) awaitLine(u *use, program, text string) (line string) {
+	since := fmt.Sprintf("@%.3f", float64(u.at.since.UnixMilli())/1000)
+	wait.Within(d.t, program+" to log "+text, patience, func() bool {
+		line = d.root(u.host.name, fmt.Sprintf("journalctl -qa -o cat -t %s --since %s | grep -F '%s' | tail -n 1", program, since, text))
+		return line != ""
+	})
+	return line
+}
+
+// find returns what the pattern's group matches, or "".
+func find(pattern, text string) string {
+	if found := regexp.MustCompile(pattern).FindStringSubmatch(text); found != nil {
+		return found[1]
+	}
+	return ""
+}
