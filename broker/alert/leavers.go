@@ -23,7 +23,7 @@ func (d *Detector) observeCredentials(ev event.Event, row summary.Event) {
 	case *event.KeysBlocked, *event.KeysUnblocked:
 		proof, _ := event.ProofOf(ev)
 		block := summary.Body[statement.Block](proof)
-		user := getOrAdd(d.People, block.Of)
+		user := getOrAdd(d.People, row.Person)
 		user.Blocked = slices.DeleteFunc(user.Blocked, func(key statement.Key) bool { return slices.Contains(block.Keys, key) })
 		if !block.Lift {
 			user.Blocked = append(user.Blocked, block.Keys...)

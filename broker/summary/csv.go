@@ -1,7 +1,6 @@
 package summary
 
 import (
-	"cmp"
 	"regexp"
 	"strconv"
 	"strings"
@@ -62,12 +61,14 @@ func (a *Access) CSV() []string {
 
 	n := strconv.Itoa
 	cells := []string{a.ID, a.Kind, Join(a.People(), " "), string(a.Role), Join(a.Scope(), " "), Join(a.Accounts, " "),
-		Join(a.SudoAs, " "), at(a.From), at(a.Until), cmp.Or(a.Reason, a.Drill), a.Ticket,
-		Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),
+		Join(a.SudoAs, " "), at(a.From), at(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),
 		a.EndedWhy, string(a.Extends), string(a.ReviewedBy), a.Review, n(a.Logins), n(a.SudoRuns), n(a.Refusals),
-		n(a.Recordings), n(a.Incomplete), a.Ran(), Some(a.changes, " | "), n(a.Unchecked), n(a.SummedReports), n(a.SummedRuns)}
+		n(a.Recordings), n(a.Incomplete), a.Ran(), Some(a.Residue, " | "), n(a.Unchecked), n(a.SummedReports), n(a.SummedRuns)}
 	for i, cell := range cells {
 		cells[i] = text.Printable(cell)
 	}
 	return asText(cells...)
 }
+
+// NotesCSV returns the cells "drill" and "changes". They come after the verdict, so that released columns keep their place.
+func (a *Access) NotesCSV() []string { return asText(a.Drill, text.Printable(Some(a.changes, " | "))) }

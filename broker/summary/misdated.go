@@ -39,7 +39,7 @@ func (s *Accesses) LateHosts() (hosts []statement.HostName) {
 	return slices.Compact(hosts)
 }
 
-// Redate makes Answer include those of these grants and sessions that have a misdated report.
+// Redate makes Answer include the grants and sessions that were logged in the period, and have a misdated report.
 func (s *Accesses) Redate(isMisdated func(index uint64) bool) {
 	for _, a := range s.all {
 		if s.isOnlyLoggedInPeriod(a) && slices.ContainsFunc(a.Events, isMisdated) {

@@ -371,3 +371,14 @@ func TestSudoRunIsReportedUnderTheGrantForItsAccountBeforeFullRoot(t *testing.T)
 		t.Errorf("the run is reported under %v, want %v", run.Grants, want)
 	}
 }
+
+func TestARunWithAGroupBelongsToFullRoot(t *testing.T) {
+	for _, cmdline := range []string{"sudo -u postgres -g shadow cat /etc/shadow", "sudo -u postgres --group=disk dd"} {
+		h := newManualHost(t, variants{"dba": withRule("postgres", policy.All)})
+		root := h.grant("alice", "root", 600)
+		h.grant("alice", "dba", 900)
+		if _, run := h.ask(sudoOpen("alice", "postgres"), h.process(hosttest.AliceUID, cmdline)); run.AllowedBy() != root.Stem() {
+			t.Errorf("%s is reported under a grant that does not allow it", cmdline)
+		}
+	}
+}

@@ -384,3 +384,27 @@ func TestThreatRememberedProcessesAreBounded(t *testing.T) {
 		t.Error("it looks for ever")
 	}
 }
+
+func TestAKeptDHCPClientIsReportedWithItsScript(t *testing.T) {
+	h := newFileMachine(t)
+	a := h.startAndLook()
+	stem := h.openGrant(a, "root", 300)
+	a.residue.escapes.proc = t.TempDir()
+	dir := filepath.Join(a.residue.escapes.proc, "7")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"stat":    "7 (dhclient) S 1 7 7 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 99999999999 0 0\n",
+		"status":  "Uid:\t0\t0\t0\t0\n",
+		"cgroup":  "0::/system.slice/pim-dhcp-" + string(stem) + "-7.scope\n",
+		"cmdline": "dhclient\x00" + strings.Repeat("-v\x00", 200) + "-sf\x00/var/tmp/mine\x00",
+	} {
+		h.WriteFile(filepath.Join(dir, name), text, 0o600)
+	}
+
+	items := limitItems(a.residue.escapes.find(stem, *a.residue.baselines[stem]))
+	if !strings.Contains(strings.Join(items, "\n"), "-sf /var/tmp/mine") {
+		t.Errorf("the report lacks the script: %q", items)
+	}
+}

@@ -372,7 +372,8 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 	as, err := statement.ParseAccount(l.RunAs)
 	if err != nil {
 		// sudo logs a run before it opens the PAM session. No grant runs as such an account, so the agent refused the
-		// session, and has reported that.
+		// session, and has reported that. Only an exempt caller's run goes ahead, and those are not in the audit log.
+		r.journal.Warn("sudo logged a run as an unsupported account", "account", l.Caller, "as", l.RunAs, "command", l.Command)
 		return
 	}
 

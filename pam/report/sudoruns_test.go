@@ -68,6 +68,9 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []system.Session)
 	if err != nil {
 		t.Fatal(err)
 	}
+	if last := a.LastNumber(); last != uint64(len(names)) {
+		t.Errorf("%d reports used %d numbers, which leaves a gap", len(names), last)
+	}
 	var reported []string
 	for _, name := range names {
 		r, err := a.read(name)
@@ -118,6 +121,9 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			sudoLogEntry(now, 60, 60, "accept", "root", "/b") + sudoLogEntry(now, 70, 70, "accept", "root", "/a"),
 			[]system.Session{typed(1, "/a"), typed(2, "/b"), typed(3, "-i")},
 			[]string{"ran s-2 root /b", "ran s-1 root /a", "ran s-3 root /bin/bash"}, nil},
+		"with a group": {strings.Replace(sudoLogEntry(now, 0, 6, "accept", "root", "/a"), `"runuser"`, `"rungroup": "adm", "runuser"`, 1),
+			[]system.Session{asked(3, "root")}, []string{"ran s-1 root sudo -g adm /a"}, nil},
+		"refused for its account's name": {sudoLogEntry(now, 0, 6, "accept", "odd$", "/a"), nil, nil, nil},
 		"each line once": {sudoLogEntry(now, 0, 6, "accept", "root", "/a") +
 			sudoLogEntry(now, 1, 7, "accept", "root", "/b"),
 			[]system.Session{asked(3, "root"), asked(4, "root")}, []string{"ran s-1 root /a", "ran s-2 root /b"},

@@ -56,6 +56,9 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 	if err != nil {
 		return none, err
 	}
+	if len(gaps.unenforced) > 0 {
+		s.logs.config.Warn("%s", summary.Some(DescribeUnenforced(gaps.unenforced), "; "))
+	}
 	x.writer.AddMissing(period.Reasons...)
 	return x.finish(ctx)
 }

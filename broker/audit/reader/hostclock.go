@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// A host's time counts only while the log does not contradict it. A misdated use really happened between the host's
+// A host's time counts only while the log does not contradict it. A misdated use may have happened between the host's
 // earlier reports and the time at which it was logged. It is listed in the period in which it was logged, and makes an
 // earlier period in that range incomplete. Neither needs more of the log than the search for missing reports reads.
 
@@ -27,17 +27,22 @@ type misdatedUse struct {
 	logged      event.Header
 }
 
-// see processes the machine's next report, which must not be a batch.
-func (c *hostClock) see(logged event.Header, r statement.Report) {
+// see processes the machine's next report, which must not be a batch. inOrder is progress.inOrder.
+func (c *hostClock) see(logged event.Header, r statement.Report, inOrder statement.Time) {
+	earlier := c.reached
+	if r.What.IsRoutine() { // before rules 7, other kinds of report overtook these without saying so
+		earlier = inOrder
+	}
 	latest := r.At.Add(hostverify.Slack)
-	if summary.IsUse(r) && (latest < min(c.reached, logged.At) || (c.isBehind && latest < logged.At)) {
+	if summary.IsUse(r) && (latest < min(earlier, logged.At) || (c.isBehind && latest < logged.At)) {
 		c.misdated = append(c.misdated, misdatedUse{r.At, c.reached, logged})
 	}
 	if r.What == statement.HostReady {
 		skew, _ := r.ClockSkew()
 		c.isBehind = skew < -hostverify.Slack
 	}
-	if !r.IsAhead() {
+	// An agent that was down reports each session's end before the start of the next, even if they overlapped.
+	if !r.IsAhead() && r.What != statement.HostLeft {
 		c.reached = min(max(c.reached, r.At), logged.At)
 	}
 }
@@ -47,7 +52,7 @@ func (s *Selection) checkClock(m *machine) []verdict.Reason {
 	for _, use := range m.clock.misdated {
 		if use.from < s.Until && use.logged.At >= s.Until {
 			return []verdict.Reason{{State: verdict.Incomplete, Code: ClockWrong, Host: m.name, From: use.from, Until: use.logged.At,
-				Text: fmt.Sprintf("%s dates a session %s, which its earlier reports contradict", m.name, use.dated),
+				Text: fmt.Sprintf("%s reported a session of %s out of order, so its clock was wrong or its agent was down", m.name, use.dated),
 				Next: "to list it, use --until " + (use.logged.At + 1).String()}}
 		}
 	}

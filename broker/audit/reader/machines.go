@@ -111,7 +111,7 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 		m.lastInEpoch[r.Epoch] = e.Header
 	}
 	for _, one := range r.Each() {
-		m.clock.see(e.Header, one)
+		m.clock.see(e.Header, one, m.inOrder)
 		if hostverify.IsInTurn(one) {
 			m.inOrder = min(one.At, e.At) // nothing happens after it was logged
 			m.isClosed = m.isClosed || m.inOrder >= p.end

@@ -7,16 +7,29 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Unenforced is a time in which a host required no grant, because it was in observe mode or not enrolled. The audit
+// Unenforced is a time in which a host was in observe mode or not enrolled. The audit
 // log is not meant to have what happened then, so this does not change a verdict.
 type Unenforced struct {
-	Host  statement.HostName `json:"host"`
-	From  statement.Time     `json:"from"`
-	Until statement.Time     `json:"until"`
+	Host     statement.HostName `json:"host"`
+	From     statement.Time     `json:"from"`
+	Until    statement.Time     `json:"until"`
+	Enrolled bool               `json:"enrolled"`
 }
 
 func (u Unenforced) String() string {
-	return fmt.Sprintf("%s did not enforce between %s and %s, so only its own logs show who had access then", u.Host, u.From, u.Until)
+	what := "was not enrolled"
+	if u.Enrolled {
+		what = "did not enforce"
+	}
+	return fmt.Sprintf("%s %s between %s and %s, so only its own logs show who had access then", u.Host, what, u.From, u.Until)
+}
+
+// DescribeUnenforced returns a line for each of these times.
+func DescribeUnenforced(all []Unenforced) (lines []string) {
+	for _, u := range all {
+		lines = append(lines, u.String())
+	}
+	return lines
 }
 
 // modeChange says that a host began or stopped to enforce.
@@ -43,8 +56,8 @@ func (m *machine) seeMode(at statement.Time, mode statement.Mode) {
 // unenforced returns when the period's machines did not enforce. Only a query for one host also gets the times before
 // an enrolment and after a removal.
 func (s *Selection) unenforced(machines []*machine) (found []Unenforced) {
-	add := func(host statement.HostName, from, until statement.Time) {
-		u := Unenforced{host, max(from, s.Since), min(until, s.end())}
+	add := func(host statement.HostName, from, until statement.Time, isEnrolled bool) {
+		u := Unenforced{host, max(from, s.Since), min(until, s.end()), isEnrolled}
 		if host != "" && u.From != 0 && u.From < u.Until {
 			found = append(found, u)
 		}
@@ -52,15 +65,17 @@ func (s *Selection) unenforced(machines []*machine) (found []Unenforced) {
 
 	var left statement.Time
 	for _, m := range machines {
-		add(s.Host, left, m.enrolled)
+		add(s.Host, left, m.enrolled, false)
 		left = m.Until
 		changes := append(m.modes, modeChange{at: m.Until})
 		for i, change := range m.modes {
-			if !change.isEnforcing {
-				add(m.name, change.at, max(change.at+1, changes[i+1].at))
+			// Almost every host observed at first, which is not worth a line in each question about the whole log.
+			isOldNews := s.Host == "" && s.Since == 0 && i == 0 && len(m.modes) > 1
+			if !change.isEnforcing && !isOldNews {
+				add(m.name, change.at, max(change.at+1, changes[i+1].at), true)
 			}
 		}
 	}
-	add(s.Host, left, broker.Never)
+	add(s.Host, left, broker.Never, false)
 	return found
 }

@@ -138,7 +138,7 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 			if len(page) > 0 {
 				named = max(next, page[0])
 			}
-			if p.whole && next < p.First {
+			if p.whole && next < p.First && p.First < p.End {
 				named = min(named, p.First)
 			}
 			next = named

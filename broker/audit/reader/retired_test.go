@@ -30,9 +30,11 @@ func TestARemovedHostClosesAPeriodWithItsLastTally(t *testing.T) {
 		age        statement.Seconds
 		unsent     uint64
 		hasBacklog bool
+		isSilent   bool
 		isVerified bool
 	}{
 		"it had sent everything":      {signer: "db2", age: 30, isVerified: true},
+		"it had just been cut off":    {signer: "db2", age: 30, isSilent: true},
 		"it was offline":              {signer: "db2", age: 600},
 		"a broker swallowed a report": {signer: "db2", unsent: 1},
 		"it had a backlog":            {signer: "db2", hasBacklog: true},
@@ -43,6 +45,7 @@ func TestARemovedHostClosesAPeriodWithItsLastTally(t *testing.T) {
 		h.report("db2", 0, readinessReport(""))
 		tally := hoststate.Tally{At: h.Now.Add(-c.age), Last: h.sequence["db2"] + c.unsent, Backlog: c.hasBacklog}
 		h.retire(new(must(tally.Sign(h.hostKeys[c.signer]))))
+		h.Events[len(h.Events)-1].(*event.HostRemoved).Checks.Silent = c.isSilent
 		got := must(h.answer(t, Selection{Question: summary.Question{Since: h.began, Host: "db2"}}, h.serveAll(t, h.Events)))
 		if (got.Verdict.State == verdict.Verified) != c.isVerified {
 			t.Errorf("%s: %+v", name, got.Verdict)

@@ -14,7 +14,7 @@ import (
 )
 
 // fileVersion is the format version of the history file. Increase it whenever the fields or logic of the index or of
-// package alert change.
+// package alert change, unless the change only adds to the text of alerts.
 //
 // When you increase it, also teach Load to read the older files, from version 5 on. Today a file with any other version
 // is discarded, and the history is rebuilt from the audit log. If old events have been archived, that loses their

@@ -77,7 +77,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			}
 			TellPeriod(env, s.Covered())
 			TellVerdict(env, answer.Verdict, what, allReasons)
-			env.Term.WarnSome(UnenforcedLines(answer), allReasons)
+			env.Term.WarnSome(reader.DescribeUnenforced(answer.Unenforced), allReasons)
 			return VerdictError(answer.Verdict, requireComplete)
 		},
 	}
@@ -102,14 +102,6 @@ func ListGrants(ctx context.Context, t *term.Terminal, s *reader.Selection, acco
 		return answer, err
 	}
 	return answer, s.MarkDrills(ctx, answer.Grants)
-}
-
-// UnenforcedLines says when the hosts of an answer did not enforce.
-func UnenforcedLines(a reader.Answer) (lines []string) {
-	for _, u := range a.Unenforced {
-		lines = append(lines, u.String())
-	}
-	return lines
 }
 
 // KeepAccount returns a filter that keeps only access to account, or nil if account is empty.
@@ -144,9 +136,9 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 
 // WriteGrantsCSV writes a header, and a row for each grant, break-glass session or console session.
 func WriteGrantsCSV(to io.Writer, found []reader.Grant) error {
-	rows := [][]string{append(summary.AccessCSVHeader(), "verdict")}
+	rows := [][]string{append(summary.AccessCSVHeader(), "verdict", "drill", "changes")}
 	for _, a := range found {
-		rows = append(rows, append(a.CSV(), string(a.Verdict.State)))
+		rows = append(rows, slices.Concat(a.CSV(), []string{string(a.Verdict.State)}, a.NotesCSV()))
 	}
 	return csv.NewWriter(to).WriteAll(rows)
 }

@@ -177,7 +177,7 @@ func (a *auditViews) find(ctx context.Context, c *cli.Connection, query url.Valu
 	slices.Reverse(answer.Grants)
 	list.grants = answer.Grants
 	list.Verdict = audit.NewPageVerdict(s, answer.Verdict, maxReasons)
-	list.Unenforced = summary.Some(audit.UnenforcedLines(answer), "; ")
+	list.Unenforced = summary.Some(reader.DescribeUnenforced(answer.Unenforced), "; ")
 	if err == nil && isLong && list.Complete == "" {
 		a.last = list
 	}

@@ -22,7 +22,7 @@ type credentialUse struct {
 	changes []blockChange
 
 	// These fields are only for SSO subjects.
-	hasSigned   bool
+	signer      statement.Person // who has signed with the subject
 	formerOwner statement.Person // the user who had the subject until the policy removed them
 }
 
@@ -62,7 +62,7 @@ func (m *months) followCredentials(ev event.Event, row summary.Event) {
 	if _, isRefused := ev.(*event.StatementRefused); !isRefused && row.SignIn != nil && row.SignIn.Subject != "" {
 		c := credential{issuer: row.SignIn.Issuer, subject: row.SignIn.Subject}
 		user := statement.Person(row.Actor)
-		getOrAdd(m.credentials, c).hasSigned = true
+		getOrAdd(m.credentials, c).signer = user
 		m.subjects[user] = appendNew(m.subjects[user], c)
 	}
 }

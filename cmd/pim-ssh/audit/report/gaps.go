@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -28,6 +29,7 @@ type lack struct {
 	Reasons []verdict.Reason
 
 	grants    int               // number of grants that the host knows but the audit log lacks
+	details   int               // other reasons that are not a stretch of time, such as a missing recording
 	size      statement.Seconds // total length of the gaps within the period
 	until     statement.Time    // end of the gaps counted so far, so that overlaps count only once
 	isUnknown bool              // whether a gap's start or end is unknown
@@ -41,14 +43,21 @@ func (l *lack) Size() string {
 	var parts []string
 	if l.isUnknown {
 		parts = append(parts, "up to "+roughly(l.size))
-	} else if l.grants < len(l.Reasons) {
+	} else if l.grants+l.details < len(l.Reasons) {
 		parts = append(parts, roughly(l.size))
 	}
 	if l.grants > 0 {
 		parts = append(parts, cli.Count(l.grants, "grant"))
 	}
+	if l.details > 0 {
+		parts = append(parts, cli.Count(l.details, "detail")+", such as a recording")
+	}
 	return strings.Join(parts, " and ")
 }
+
+// timeGaps are the reasons for which whole sessions may be missing during some time.
+var timeGaps = []verdict.Code{reader.Restored, reader.PeriodNotCovered, reader.HostSilent, reader.ClockWrong,
+	hostverify.ReportsMissing, hostverify.Running}
 
 // noteGaps sums up the reasons of the verdict, so that the first page cannot contradict the list of those reasons.
 func (m *months) noteGaps() {
@@ -74,6 +83,10 @@ func (m *months) noteGaps() {
 		}
 		if r.Code == reader.GrantMissing {
 			l.grants++
+			continue
+		}
+		if !slices.Contains(timeGaps, r.Code) {
+			l.details++
 			continue
 		}
 		l.isUnknown = l.isUnknown || r.From == 0 || r.Until == 0

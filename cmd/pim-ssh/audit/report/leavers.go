@@ -22,6 +22,7 @@ const (
 	outcomeRemoved     outcome = "removed" // enough only for a workload identity
 	outcomeNotBlocked  outcome = "removed, not blocked"
 	outcomeMissed      outcome = "the block missed"
+	outcomeEarlierKey  outcome = "the block missed a key that the policy listed earlier"
 	outcomeUnconfirmed outcome = "blocked a subject that nobody is known to have used"
 	outcomeHasAccess   outcome = "still has access"
 )
@@ -60,7 +61,12 @@ func (m *months) noteBlock(ev event.Event, row summary.Event) {
 		what = "workload identity"
 	}
 
-	l := getOrAdd(m.leavers, name)
+	id := name
+	if name.FromDirectory() { // several users can share that label
+		id += statement.Person(" " + what)
+	}
+	l := getOrAdd(m.leavers, id)
+	l.Name = name
 	l.named = appendNew(l.named, named...)
 	verb := "unblocked"
 	if !block.Lift {
@@ -105,6 +111,7 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 			continue
 		}
 		l := getOrAdd(m.leavers, name)
+		l.Name = name
 		l.removed = r.At
 		l.note(r.At, "removed from the policy"+by)
 		for issuer, subject := range before.People[name].Subjects {
@@ -127,25 +134,32 @@ func (m *months) noteRestore(gap verdict.Reason) {
 	}
 }
 
-// lastListed returns the credentials that the policy last listed for a user or workload identity.
-func lastListed(chain policy.Chain, name statement.Person) (all []credential) {
+// listedFor returns the credentials that the policy last listed for a user or workload identity, and then their earlier
+// keys, which may still be in authorized_keys. It leaves out keys that another user has now, as after a change of name.
+func listedFor(chain policy.Chain, name statement.Person) (last, earlier []credential) {
 	for doc := range chain.Versions(1, policy.TopicUser(name)) {
-		if doc.Machines[name].Issuer != "" {
-			return []credential{{workload: name}}
-		}
+		var keys []credential
 		for _, key := range doc.People[name].Keys {
-			all = append(all, credential{key: key})
-		}
-		for issuer, subject := range doc.People[name].Subjects {
-			if subject != "" {
-				all = append(all, credential{issuer: issuer, subject: subject})
+			if owner, isOwned := chain.Current().KeyOwner(key); !isOwned || owner == name {
+				keys = append(keys, credential{key: key})
 			}
 		}
-		if len(all) > 0 {
-			break
+
+		switch {
+		case last != nil:
+			earlier = appendNew(earlier, keys...)
+		case doc.Machines[name].Issuer != "":
+			return []credential{{workload: name}}, nil
+		case keys != nil:
+			last = keys
+			for issuer, subject := range doc.People[name].Subjects {
+				if subject != "" {
+					last = append(last, credential{issuer: issuer, subject: subject})
+				}
+			}
 		}
 	}
-	return all
+	return last, slices.DeleteFunc(earlier, func(c credential) bool { return slices.Contains(last, c) })
 }
 
 // survivesRemoval reports whether a credential still gives access when the policy no longer lists it. A key opens the
@@ -162,22 +176,15 @@ func survivesRemoval(doc *policy.Document, c credential) bool {
 }
 
 // outcomeOf says what became of a leaver. If none of their credentials works any more, it also returns since when.
-func (m *months) outcomeOf(name statement.Person) (_ outcome, cutOff statement.Time) {
+func (m *months) outcomeOf(l *leaver) (_ outcome, cutOff statement.Time) {
 	doc := m.policy()
-	l := m.leavers[name]
+	name := l.Name
 	isBlocked := func(c credential) bool { return m.blockedSince(c) != 0 }
-	own := m.subjects[name]
-	if !name.FromDirectory() {
-		own = lastListed(m.chain.Until(doc.Revision), name)
+	own, earlier := listedFor(m.chain.Until(doc.Revision), name)
+	if name.FromDirectory() {
+		own = m.subjects[name]
 	}
 	isRemoved := !name.FromDirectory() && !isListed(doc, name)
-
-	if len(own) == 0 { // the name is only a label, so go by the subjects
-		own = l.named
-		if slices.ContainsFunc(own, func(c credential) bool { return isBlocked(c) && !m.credentials[c].hasSigned }) {
-			return outcomeUnconfirmed, 0
-		}
-	}
 
 	for _, c := range own {
 		switch {
@@ -187,13 +194,21 @@ func (m *months) outcomeOf(name statement.Person) (_ outcome, cutOff statement.T
 			cutOff = max(cutOff, l.removed, m.since)
 		case isRemoved:
 			return outcomeNotBlocked, 0
-		case name.FromDirectory() && slices.ContainsFunc(l.named, isBlocked) && !slices.Contains(l.named, c):
+		case name.FromDirectory() && slices.ContainsFunc(l.named, isBlocked):
 			return outcomeMissed, 0
 		default:
 			return outcomeHasAccess, 0
 		}
 	}
-	if !slices.ContainsFunc(own, isBlocked) {
+
+	switch {
+	case len(own) == 0 && slices.ContainsFunc(l.named, isBlocked):
+		return outcomeUnconfirmed, 0
+	case len(own) == 0:
+		return outcomeHasAccess, 0
+	case len(slices.DeleteFunc(earlier, isBlocked)) > 0:
+		return outcomeEarlierKey, 0
+	case !slices.ContainsFunc(own, isBlocked):
 		return outcomeRemoved, cutOff
 	}
 	return outcomeBlocked, cutOff
@@ -201,9 +216,9 @@ func (m *months) outcomeOf(name statement.Person) (_ outcome, cutOff statement.T
 
 // undecidedLeavers returns those whose outcome may depend on a block or a subject from before the period.
 func (m *months) undecidedLeavers() (names []statement.Person) {
-	for name := range m.leavers {
-		if _, cutOff := m.outcomeOf(name); cutOff == 0 {
-			names = append(names, name)
+	for _, l := range m.leavers {
+		if _, cutOff := m.outcomeOf(l); cutOff == 0 || l.Name.FromDirectory() {
+			names = appendNew(names, l.Name)
 		}
 	}
 	return names
@@ -224,19 +239,21 @@ func (l *leaver) IsUsedLate() bool {
 }
 
 func (p *page) addLeavers() {
-	for _, name := range slices.Sorted(maps.Keys(p.leavers)) {
-		l := p.leavers[name]
-		l.Name = name
-		l.LastUsed = p.lastUsed[name]
-		l.Outcome, l.CutOff = p.outcomeOf(name)
+	for _, id := range slices.Sorted(maps.Keys(p.leavers)) {
+		l := p.leavers[id]
+		if l.Name.FromDirectory() && len(p.subjects[l.Name]) == 0 { // the name is only a label, so go by the subject
+			l.Name = cmp.Or(p.credentials[l.named[0]].signer, l.Name)
+		}
+		l.LastUsed = p.lastUsed[l.Name]
+		l.Outcome, l.CutOff = p.outcomeOf(l)
 		p.Leavers = append(p.Leavers, l)
-		if l.CutOff != 0 {
-			p.CutOff = append(p.CutOff, fmt.Sprintf("%s (%s)", name, l.When()))
+		if l.CutOff != 0 { // an SSO user has a row for each blocked subject
+			p.CutOff = appendNew(p.CutOff, fmt.Sprintf("%s (%s)", l.Name, l.When()))
 		} else if l.Outcome != outcomeHasAccess {
-			p.NotCutOff = append(p.NotCutOff, fmt.Sprintf("%s (%s)", name, l.Outcome))
+			p.NotCutOff = appendNew(p.NotCutOff, fmt.Sprintf("%s (%s)", l.Name, l.Outcome))
 		}
 		if l.IsUsedLate() {
-			p.UsedLate = append(p.UsedLate, name)
+			p.UsedLate = appendNew(p.UsedLate, l.Name)
 		}
 	}
 }

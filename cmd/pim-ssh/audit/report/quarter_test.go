@@ -202,7 +202,8 @@ func TestTheFirstPageAnswersAnAuditorsQuestions(t *testing.T) {
 	first, _, _ := strings.Cut(page, "<h2")
 	wantText(t, first, fmt.Sprintf("complete for %d of %d hosts; web3 lacks 2 hours.", hosts-1, hosts), "Verdict: <b>incomplete",
 		"Full root: alice, bob.", fmt.Sprintf(`id="approved">%d<`, grants), fmt.Sprintf(`id="sudo-runs">%d<`, grants*logtest.RunsPerGrant),
-		`id="emergencies">1<`, `id="sessions">1<`, "Still to be reviewed: 1.", `id="changes">2<`, `id="cut-off">2<`,
+		`id="emergencies">1<`, `id="sessions">1<`, "Still to be reviewed: 1.", `id="changes">2<`, `id="cut-off">1<`,
+		"yann (removed, not blocked)",
 		"<strong>web2</strong> had stopped", `id="removed">1</b> (web3)`, `id="revisions">3<`, `id="reviews">1<`,
 		"passed on 3 of 3 hosts", "closed by frank", "!could not be completed", "Received full root: alice.")
 	wantText(t, page, "approvers</thead>\n<tr><td>emergency-root", fmt.Sprintf(">%d<td>key: backup", hosts-1), "policy: bob, carol, gwen")
@@ -220,4 +221,14 @@ func TestAHostThatWasSilentAllMonthHasItsLastMode(t *testing.T) {
 	page := q.report(q.Start.Add(40 * statement.Day).Std().Format("2006-01"))
 	wantText(t, page, "<td>web1 <td>enforcing as last reported on "+date(q.Start.Add(3*statement.Day+10*hour)),
 		`id="enforcing">1</b> of <b id="hosts">2<`, "in policy revision 1.")
+}
+
+func TestABlockFromAnEarlierMonthCountsForARemovedUser(t *testing.T) {
+	q := eventfulQuarter{logtest.NewQuarter(t, 2, 0, addUsers("zoe")), alert.New(policyfile.DifferenceForAlert)}
+	q.on(3, func() { q.block("zoe") })
+	q.on(40, func() { q.revise(func(doc *policy.Document) { delete(doc.People, "zoe") }) })
+	q.Write()
+
+	page := q.report(q.Start.Add(40 * statement.Day).Std().Format("2006-01"))
+	wantText(t, page, "cut off: zoe ("+q.Start.Add(3*statement.Day).Std().Format("Jan 2,"), "!not blocked")
 }

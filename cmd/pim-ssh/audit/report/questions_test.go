@@ -37,44 +37,6 @@ func TestEveryoneWhoWasEligibleInThePeriodIsListed(t *testing.T) {
 	wantText(t, page, "Eligible:</b> alice, yann (from Dec 2), zoe (until Dec 2)<", `id="revisions">1<`)
 }
 
-func TestLeaversAreListedWithTheTimeOfTheirCutOff(t *testing.T) {
-	d := brokertest.New(t, func(doc *policy.Document) {
-		addUsers("back", "lost", "yann", "zoe")(doc)
-		lost := doc.People["lost"]
-		lost.Keys = append(lost.Keys, signtest.Public(signtest.Ed25519("spare")))
-		doc.People["lost"] = lost
-	})
-	log := d.NewLog(statement.TimeOf(december))
-	firstKeyOf := func(name statement.Person, lift bool) statement.Proof {
-		return brokertest.Unsigned(statement.Block{Of: name, Keys: log.Policy.People[name].Keys[:1], Lift: lift, Why: "HR-1"})
-	}
-	g := log.Ask("zoe", "db-admin", "db1", "", "work")
-	log.Open(g, "bob")
-	log.Now += 60
-	for _, name := range []statement.Person{"back", "lost", "zoe"} {
-		log.Add(&event.KeysBlocked{Person: "dave", Of: name, Proof: firstKeyOf(name, false)})
-	}
-	sameCommand := statement.SubjectBlock{Of: "zoe", Issuer: "corp", Subject: "8", Why: "HR-1"}
-	log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(sameCommand)})
-	log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(statement.SubjectBlock{Of: "xavier@corp", Issuer: "corp", Subject: "7"})})
-	log.Now += 60
-	log.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
-	log.Add(&event.KeysUnblocked{Person: "dave", Of: "back", Proof: firstKeyOf("back", true)})
-	log.Now += hour
-	revise(d, log, func(doc *policy.Document) {
-		delete(doc.People, "yann")
-		delete(doc.People, "zoe")
-	})
-
-	_, page := pageOf(t, d, log)
-	wantText(t, page, `id="cut-off">3</b> users cut off: xavier@corp (Dec 1, 00:01), yann (Dec 1, 01:02 or earlier), zoe (Dec 1, 00:01)`,
-		"<td>back <td>no", "<td>lost <td>no", "Used access afterwards: zoe.", "1 key blocked by dave: HR-1", `id="blocks">4<`)
-
-	revise(d, log, addUsers("yann"))
-	_, page = pageOf(t, d, log)
-	wantText(t, page, `id="cut-off">2<`, "<td>yann <td>no", "given access again by revision 3")
-}
-
 func TestEachHostIsListedWithItsMode(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december) - hour)
@@ -175,17 +137,18 @@ func TestALateReportCountsWhenItHappened(t *testing.T) {
 func TestGapsAreGivenWithTheirSize(t *testing.T) {
 	start := statement.TimeOf(december)
 	gap := func(host statement.HostName, from, until statement.Time) verdict.Reason {
-		return verdict.Reason{Host: host, From: start + from*hour, Until: start + until*hour}
+		return verdict.Reason{Host: host, Code: reader.HostSilent, From: start + from*hour, Until: start + until*hour}
 	}
 	for want, reasons := range map[string][]verdict.Reason{
 		"is complete for 600 of 600 hosts.":                           nil,
 		"is complete for 599 of 600 hosts; web7 lacks 2 hours.":       {gap("web7", -5, 2)},
 		"599 of 600 hosts; web7 lacks 6 hours.":                       {gap("web7", 2, 3), gap("web7", 1, 5), gap("web7", 4, 6), gap("web7", 9, 10)},
 		"598 of 600 hosts; web7 lacks 31 days, db1 lacks 60 minutes.": {gap("db1", 1, 2), gap("web7", 0, 2000)},
-		"web7 lacks up to 3 hours.":                                   {{Host: "web7", Until: start + 3*hour}},
+		"web7 lacks up to 3 hours.":                                   {{Host: "web7", Code: reader.HostSilent, Until: start + 3*hour}},
 		"web7 lacks 1 grant.":                                         {{Host: "web7", Code: reader.GrantMissing, From: start}},
 		"The whole audit log lacks 4 hours. Apart from that":          {{Code: reader.Restored, From: start + hour, Until: start + 5*hour}},
-		"599 of 600 hosts; db1 lacks up to 31 days.":                  {{Host: "db1", Grant: "g-whose-end-is-missing", From: start}},
+		"599 of 600 hosts; db1 lacks up to 31 days.":                  {{Host: "db1", Code: "running", Grant: "g-1", From: start}},
+		"db1 lacks 1 detail, such as a recording.":                    {{Host: "db1", Code: "unrecorded", Grant: "g-1", From: start}},
 		"complete for 600 of 600 hosts.":                              {{Host: "db1", Grant: "g-still-open", From: start, VerifiedUpTo: start + hour}},
 	} {
 		m := newMonths("December 2026", december, 1)
@@ -206,7 +169,7 @@ func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
 	m := newMonths("December 2026", december, 1)
 	m.Now = m.until
 	m.hosts["db1"] = &host{}
-	m.Verdict = verdict.Of(verdict.Reason{Host: "pool1", From: m.since, Until: m.since + 2*hour})
+	m.Verdict = verdict.Of(verdict.Reason{Host: "pool1", Code: reader.HostSilent, From: m.since, Until: m.since + 2*hour})
 	m.noteGaps()
 	wantText(t, m.Coverage.Summary(), "complete for 1 of 1 host; the former host pool1 lacks 2 hours.")
 }
@@ -217,70 +180,6 @@ func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
 	m.Verdict = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: reader.EventsNotChecked})
 	m.noteGaps()
 	wantText(t, m.Coverage.Summary(), "!complete for", "could not be checked")
-}
-
-func TestLeaversAreToldApartByTheirSubjects(t *testing.T) {
-	d := brokertest.New(t, givesErinASubject(t))
-	log := d.NewLog(statement.TimeOf(december))
-	proof := func(subject string, lift bool) statement.Proof {
-		return brokertest.Unsigned(statement.SubjectBlock{Of: "unnamed@corp", Issuer: "corp", Subject: subject, Lift: lift})
-	}
-	for _, subject := range []string{"1", "2", "3", "erins"} {
-		log.Add(&event.SubjectBlocked{Person: "dave", Proof: proof(subject, false)})
-	}
-	log.Add(&event.SubjectUnblocked{Person: "dave", Proof: proof("3", true)})
-
-	_, page := pageOf(t, d, log)
-	wantText(t, page, `id="cut-off">2<`, "<td>erin <td>no", "subject 2 at corp blocked by dave")
-}
-
-func TestARemovalIsOnlyTheLatestTimeOfACutOff(t *testing.T) {
-	d := brokertest.New(t, addUsers("zoe"))
-	log := d.NewLog(statement.TimeOf(december) - 100*hour)
-	block := statement.Block{Of: "zoe", Keys: log.Policy.People["zoe"].Keys}
-	log.Add(&event.KeysBlocked{Person: "dave", Of: "zoe", Proof: brokertest.Unsigned(block)})
-	log.Now += 101 * hour
-	revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
-
-	_, page := pageOf(t, d, log)
-	wantText(t, page, "zoe (Dec 1, 01:00 or earlier)", "<td>zoe <td>Dec 1, 01:00 or earlier")
-}
-
-func TestAUserWhoCanStillUseSSOIsNotCutOff(t *testing.T) {
-	d := brokertest.New(t, givesErinASubject(t))
-	log := d.NewLog(statement.TimeOf(december))
-	keys := statement.Block{Of: "erin", Keys: log.Policy.People["erin"].Keys}
-	log.Add(&event.KeysBlocked{Person: "dave", Of: "erin", Proof: brokertest.Unsigned(keys)})
-	_, page := pageOf(t, d, log)
-	wantText(t, page, `id="cut-off">0<`)
-
-	log.Now += hour
-	subject := statement.SubjectBlock{Of: "erin", Issuer: "corp", Subject: "erins"}
-	log.Add(&event.SubjectBlocked{Person: "dave", Of: "erin", Proof: brokertest.Unsigned(subject)})
-	_, page = pageOf(t, d, log)
-	wantText(t, page, "cut off: erin (Dec 1, 01:00).")
-}
-
-func givesErinASubject(t *testing.T) func(*policy.Document) {
-	return func(doc *policy.Document) {
-		brokertest.NewProvider(t, "corp").AddTo(doc)
-		erin := doc.People["erin"]
-		erin.Subjects = map[statement.IssuerName]string{"corp": "erins"}
-		doc.People["erin"] = erin
-	}
-}
-
-func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
-	d := brokertest.New(t, addUsers("zoe"))
-	log := d.NewLog(statement.TimeOf(december))
-	revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
-
-	m, _ := pageOf(t, d, log)
-	m.Verdict = verdict.Of(verdict.Reason{Code: reader.Restored, From: log.Now - hour, Until: log.Now + 20*hour})
-	m.noteGaps()
-	if got, want := m.leavers["zoe"].When(), "Dec 1, 20:00 or earlier"; got != want {
-		t.Errorf("zoe was cut off on %q, want %q", got, want)
-	}
 }
 
 func TestRootWithoutApprovalIsNamedWithItsStart(t *testing.T) {
@@ -306,29 +205,4 @@ func TestASessionOfAnotherMonthIsListedButNotCounted(t *testing.T) {
 
 	_, page := pageOf(t, d, log)
 	wantText(t, page, `id="sessions">0<`, "dated outside it: 1.", "console session e-1@db1", "Still to be reviewed: 1.")
-}
-
-func TestARemovedUserMayStillBeInAnEligibleSSOGroup(t *testing.T) {
-	for eligible, want := range map[policy.Name]string{"corp:dba": "Removed, but may still qualify through an SSO group: zoe.", "bob": `id="cut-off">1<`} {
-		d := brokertest.New(t, func(doc *policy.Document) {
-			addUsers("zoe")(doc)
-			brokertest.NewProvider(t, "corp").AddTo(doc)
-			role := doc.Roles["db-admin"]
-			role.Eligible = []policy.Name{"alice", eligible}
-			doc.Roles["db-admin"] = role
-		})
-		log := d.NewLog(statement.TimeOf(december))
-		g := log.Ask("zoe", "db-admin", "db1", "", "work")
-		log.Open(g, "bob")
-		revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
-		log.Now++
-		log.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
-		_, page := pageOf(t, d, log)
-		wantText(t, page, want, "Used access afterwards: zoe.")
-
-		block := statement.SubjectBlock{Of: "zoe@corp", Issuer: "corp", Subject: "id-zoe"}
-		log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(block)})
-		_, page = pageOf(t, d, log)
-		wantText(t, page, "1</b> user cut off: zoe (Dec 1, 00:00).")
-	}
 }

@@ -1,0 +1,53 @@
+package audit
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+func TestAFilterByAccountKeepsWhatAGrantAllowedOrDid(t *testing.T) {
+	asRoot := func(command policy.Command) broker.Grant {
+		return broker.Grant{Sudo: []policy.SudoRule{{As: "root", Commands: []policy.Command{command}}}}
+	}
+	for name, c := range map[string]struct {
+		rights broker.Grant
+		usedAs statement.Account
+		want   int
+	}{
+		"all commands as root":       {rights: asRoot(policy.All), want: 1},
+		"a root login":               {rights: broker.Grant{Accounts: []statement.Account{"root"}}, want: 1},
+		"the group docker":           {rights: broker.Grant{Groups: []policy.UnixGroup{"docker"}}, want: 1},
+		"the account in other case":  {rights: broker.Grant{Accounts: []statement.Account{"Postgres"}}, want: 1},
+		"a use that it did not name": {rights: asRoot("/usr/bin/id"), usedAs: "postgres", want: 1},
+		"one command as root":        {rights: asRoot("/usr/bin/id"), usedAs: "root"},
+		"the group adm":              {rights: broker.Grant{Groups: []policy.UnixGroup{"adm"}}},
+	} {
+		d := brokertest.New(t, nil)
+		log := d.NewLog(brokertest.Now())
+		g := log.Ask("alice", "root", "db1", "", "work")
+		g.Accounts = c.rights.Accounts
+		g.Sudo = c.rights.Sudo
+		g.Groups = c.rights.Groups
+		log.Open(g, "bob")
+		if c.usedAs != "" {
+			log.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(g.ID), Account: c.usedAs, Command: "/usr/bin/id"})
+		}
+
+		follower := summary.NewFollower(d.Chain)
+		sum := summary.NewAccesses(summary.Question{})
+		for _, e := range log.Events {
+			row, _ := follower.Row(e)
+			sum.Add(e, row)
+		}
+		env, _ := inBerlin(term.Options{})
+		if kept := KeepAccount(env.Term, "postgres")(sum.Answer(follower, log.Now)); len(kept) != c.want {
+			t.Errorf("%s: --account postgres keeps %d grants, want %d", name, len(kept), c.want)
+		}
+	}
+}
