@@ -141,3 +141,18 @@ func TestAnAnswerSaysWhenAHostDidNotEnforce(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingTheClockBackDuringASessionDoesNotHideIt(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	h.pass(1)
+	left := statement.Report{What: statement.HostLeft, Session: "e-1", Service: "login", Account: "root"}
+	entered := left
+	entered.What = statement.HostEntered
+	entered.Items = []string{statement.ItemTTY + "tty1"}
+	h.report("db1", 0, entered)
+	during := summary.Question{Since: h.Now + 10, Until: h.Now + 20}
+	h.Now += 30
+	h.reportDated(h.Now-100, left)
+	h.pass(1)
+	h.wantAnswer(t, during, 1, "")
+}

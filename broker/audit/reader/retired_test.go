@@ -203,3 +203,16 @@ func TestThreatAFormerOperatorsHostIsNotDatedBeforeTheirDeparture(t *testing.T) 
 		}
 	}
 }
+
+func TestASessionWithoutAnEndCountsOnlyUntilItsHostIsRemoved(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.report("db2", 0, statement.Report{What: statement.HostEntered, Session: "e-1", Service: "login", Account: "root",
+		Items: []string{statement.ItemTTY + "tty1"}})
+	h.Now += 600
+	removed := h.Now
+	h.retire(nil)
+	h.pass(1, "db2")
+
+	h.wantAnswer(t, summary.Question{Since: removed - 60}, 1, "host-silent db2, running db2")
+	h.wantAnswer(t, summary.Question{Since: removed + 1}, 0, "")
+}

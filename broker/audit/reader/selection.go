@@ -259,7 +259,7 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 	if err := s.addMisdated(sum); err != nil {
 		return nil, err
 	}
-	found := sum.Answer(f, s.now)
+	found := slices.DeleteFunc(sum.Answer(f, s.now), s.wasOnFormerHost)
 	s.endedEarly = sum.EndedEarly(f)
 	switch {
 	case s.ID != "" && len(found) == 0:
@@ -271,6 +271,19 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, s.checkEmpty(f)
 	}
 	return found, nil
+}
+
+// wasOnFormerHost reports whether a session has no end only because its host was removed before the period. It would
+// otherwise make every later period incomplete.
+func (s *Selection) wasOnFormerHost(a *summary.Access) bool {
+	if a.State != summary.BreakglassOpen {
+		return false
+	}
+	events, _ := s.members.of(a.Hosts[0]) // after an error, the session stays in the answer
+	return slices.ContainsFunc(events, func(e event.Event) bool {
+		removed, isRemoval := e.(*event.HostRemoved)
+		return isRemoval && removed.Index > a.Events[0] && removed.At < s.Since
+	})
 }
 
 // explainMissing returns an error that says whether the ID is not in the audit log at all, or is excluded by the other

@@ -48,6 +48,7 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 func (f *Follower) reportLostBreakglass(restore statement.Restore, known uint64) {
 	all, err := f.agentDir.ListSubmitted()
 	var lost []storage.LogPosition
+	ends := f.queuedEnds()
 	for _, at := range all {
 		if !mayBeLost(at, restore, known) {
 			continue
@@ -58,6 +59,10 @@ func (f *Follower) reportLostBreakglass(restore statement.Restore, known uint64)
 		if unread == nil {
 			f.config.Reports.Put(report)
 		}
+		// The session's end is ahead of its start in the queue now, and would be ignored.
+		if end, isQueued := ends[report.Session]; isQueued && report.What == statement.HostEntered {
+			f.config.Reports.Put(end)
+		}
 	}
 
 	f.config.Reports.Flush()
@@ -67,6 +72,21 @@ func (f *Follower) reportLostBreakglass(restore statement.Restore, known uint64)
 	if err != nil {
 		f.log.Error("cannot resend all break-glass and console sessions that the restore lost", "error", err)
 	}
+}
+
+// queuedEnds returns the unsent reports that a break-glass or console session has ended, by session.
+func (f *Follower) queuedEnds() map[string]statement.Report {
+	f.config.Reports.Flush()
+	ends := map[string]statement.Report{}
+	names, _ := f.agentDir.List(storage.ReportDir) // a report that cannot be read is not sent either
+	for _, name := range names {
+		var report statement.Report
+		proof, err := f.agentDir.ReadProof(storage.ReportDir, name)
+		if err == nil && statement.DecodeStrict(proof.Payload, &report) == nil && report.What == statement.HostLeft {
+			ends[report.Session] = report
+		}
+	}
+	return ends
 }
 
 // mayBeLost reports whether the restored audit log may lack a report. When in doubt, it returns true.

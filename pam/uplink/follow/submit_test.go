@@ -126,6 +126,28 @@ func TestAnAcceptedBreakGlassReportIsSavedWithoutFields(t *testing.T) {
 	}
 }
 
+func TestTheEndOfASessionFollowsAStartThatARestoreLost(t *testing.T) {
+	t.Parallel()
+	d := brokertest.New(t, nil)
+	m := hosttest.NewMachine(t, d)
+	f := newFollower(m, hosttest.NewScriptedBroker(t, d, d.BrokerKey).Address())
+	start := f.sign(t, statement.Report{What: statement.HostEntered, Service: "login", Account: "root", Session: "e-1",
+		Items: []string{statement.ItemTTY + "tty1"}})
+	if err := f.connect(t, 7).submit(t.Context(), start); err != nil {
+		t.Fatal(err)
+	}
+	f.config.Reports.Put(statement.Report{What: statement.HostLeft, Service: "login", Account: "root", Session: "e-1"})
+
+	f.reportLostBreakglass(statement.Restore{Epoch: 1}, 0)
+	var queued []statement.ReportWhat
+	for _, r := range m.Reports() {
+		queued = append(queued, r.What)
+	}
+	if got := fmt.Sprint(queued); !strings.HasSuffix(got, "entered left]") {
+		t.Errorf("the queue holds %s, want the end after the start", got)
+	}
+}
+
 // connect returns the submitter of a new connection, whose broker has shown these rules.
 func (f *testFollower) connect(t *testing.T, rules int) *submitter {
 	t.Helper()
