@@ -321,10 +321,10 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 		}
 	}
 	if len(live) > 1 {
-		live = ownerFirst(live, run, known)
+		live = ownerFirst(live, run, cmdline)
 		belongsToOtherGrant := func(account string) bool {
 			run.As = statement.Account(account)
-			return ownerFirst(live, run, known)[0].Stem != live[0].Stem
+			return ownerFirst(live, run, cmdline)[0].Stem != live[0].Stem
 		}
 		as = strings.Join(slices.DeleteFunc(strings.Fields(as), belongsToOtherGrant), " ")
 	}
@@ -377,7 +377,7 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verd
 	if known {
 		live = a.ownersOfRun(live, run, p)
 	}
-	live, err = a.addGroupGrants(ownerFirst(live, run, known), c.account, p)
+	live, err = a.addGroupGrants(ownerFirst(live, run, p.Cmdline()), c.account, p)
 	if err != nil {
 		return deny(err, "").under(reported)
 	}

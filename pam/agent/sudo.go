@@ -179,15 +179,14 @@ func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer
 // grants that allow any command as the run's target account, then grants of full root, and then grants with a rule that
 // may match this command. Whatever the order, the run ends as soon as any of the grants ends.
 //
-// If sudo's command line could not be parsed, it may ask for a group, which only full root allows. Full root then comes
-// first.
-func ownerFirst(grants []ledger.Grant, run sudoers.Run, isParsed bool) []ledger.Grant {
+// Only full root allows sudo -g, so it comes first if the command line may have that option.
+func ownerFirst(grants []ledger.Grant, run sudoers.Run, cmdline string) []ledger.Grant {
 	rank := func(g ledger.Grant) int {
 		commands := run.MayMatch(g.Sudo)
 		switch {
 		case slices.ContainsFunc(g.Sudo, policy.IsFullRoot):
 			return 1
-		case slices.Contains(commands, policy.All) && isParsed:
+		case slices.Contains(commands, policy.All) && !sudoers.MayChooseGroup(cmdline):
 			return 0
 		case slices.Contains(commands, policy.All):
 			return 2

@@ -373,7 +373,7 @@ func TestSudoRunIsReportedUnderTheGrantForItsAccountBeforeFullRoot(t *testing.T)
 }
 
 func TestARunWithAGroupBelongsToFullRoot(t *testing.T) {
-	for _, cmdline := range []string{"sudo -u postgres -g shadow cat /etc/shadow", "sudo -u postgres --group=disk dd"} {
+	for _, cmdline := range []string{"sudo -u postgres -g shadow cat /etc/shadow", "sudo -u postgres --gr=disk dd", "sudo -u postgres -ngdisk dd"} {
 		h := newManualHost(t, variants{"dba": withRule("postgres", policy.All)})
 		root := h.grant("alice", "root", 600)
 		h.grant("alice", "dba", 900)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/text"
+	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
@@ -36,6 +37,9 @@ func TestTypedCommandHidesOnlyTheValuesOfVariables(t *testing.T) {
 func FuzzTypedCommand(f *testing.F) {
 	f.Add("sudo\x00-u\x00root\x00A=b\x00id\x00")
 	f.Fuzz(func(t *testing.T, cmdline string) {
+		if !sudoers.MayChooseGroup("sudo\x00-g\x00" + cmdline) {
+			t.Error("later arguments hide the option -g")
+		}
 		got := typedCommand(cmdline)
 		if got == "" || len(got) > text.MaxCommandLine || strings.ContainsAny(got, "\x00\n\x1b") {
 			t.Errorf("%q", got)

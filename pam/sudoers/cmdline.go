@@ -58,6 +58,18 @@ func ParseCmdline(cmdline string) (Run, bool) {
 	return run, true
 }
 
+// MayChooseGroup reports whether sudo's /proc/PID/cmdline may have the option -g. In doubt, it returns true.
+func MayChooseGroup(cmdline string) bool {
+	isGroupOption := func(word string) bool {
+		if long, isLong := strings.CutPrefix(word, "--"); isLong {
+			return strings.HasPrefix(long, "g") // sudo accepts abbreviations
+		}
+		return strings.HasPrefix(word, "-") && strings.Contains(word, "g")
+	}
+	_, isParsed := ParseCmdline(cmdline) // which does not know -g
+	return !isParsed && (len(cmdline) >= system.BufferSize || slices.ContainsFunc(strings.Split(cmdline, "\x00"), isGroupOption))
+}
+
 // MayMatch returns the commands in rules that could have allowed this run.
 func (r Run) MayMatch(rules []policy.SudoRule) []policy.Command {
 	var commands []policy.Command
