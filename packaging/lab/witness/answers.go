@@ -18,7 +18,8 @@ func (d *driver) mayBeHidden(q question, u *use) bool {
 	isJustBefore := func(at time.Time) bool { return period{u.at.since, u.at.until.Add(lastSeconds)}.has(at) }
 	mayBeLost := func(g *grant) bool { return slices.ContainsFunc(d.restores, g.window.has) }
 	hasNoLoggedGrant := u.kind == byBreakglass || slices.ContainsFunc(d.allowing(u), mayBeLost)
-	if hasNoLoggedGrant && (isJustBefore(q.asked) || slices.ContainsFunc(u.host.lastChance, isJustBefore)) {
+	mayBeOnItsWay := isJustBefore(q.asked) && !u.host.isSilent
+	if hasNoLoggedGrant && (mayBeOnItsWay || slices.ContainsFunc(u.host.lastChance, isJustBefore)) {
 		return true
 	}
 

@@ -3,6 +3,7 @@ package witness
 import (
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ type host struct {
 // happen on a host that is gone.
 var faults = [][]step{
 	{{70, (*driver).cut}},
-	{{35, (*driver).restore}, {35, (*driver).skewDate}, {15, (*driver).rollBack}, {15, (*driver).relabel},
+	{{45, (*driver).restore}, {35, (*driver).skewDate}, {15, (*driver).rollBack}, {15, (*driver).relabel},
 		{15, (*driver).switchMode}, {10, (*driver).heal}, {10, (*driver).cut}, {5, (*driver).remove}},
 	{{20, (*driver).wipe}, {15, (*driver).remove}},
 }
@@ -147,6 +148,10 @@ func (d *driver) restore(*host) {
 func (d *driver) rollBack(h *host) {
 	d.KillMachine(d.t, h.name)
 	d.noteLoss(h, "rolled back")
+	// The host forgets its break-glass sessions, so the end of one may stay unknown.
+	if slices.ContainsFunc(d.uses, func(u *use) bool { return u.host == h && u.kind == byBreakglass && u.at.until.After(d.lastVisit) }) {
+		h.faults = append(h.faults, period{time.Now(), forever})
+	}
 	d.copyDisk(h.snapshot, d.Tree(d.t, h.name))
 	d.Start(d.t, h.name)
 	d.AwaitSSHD(d.t, h.name)
@@ -205,6 +210,7 @@ func (d *driver) switchMode(h *host) {
 func (d *driver) skewDate(h *host) {
 	d.setSkew(h, pick(d, -3*time.Hour, -3*time.Hour, -400*24*time.Hour, -time.Minute, 3*time.Hour))
 	d.counts["faults: wrong date"]++
+	h.faults = append(h.faults, period{time.Now().Add(min(h.skew, 0) - time.Second), time.Now()}) // its sessions get such dates
 	h.isFaulty = true
 }
 

@@ -54,7 +54,7 @@ func (d *driver) request(h *host) {
 	switch {
 	case d.happens(15):
 		g.hosts = Hosts
-		target = " --label tier=" + pick(d, "db", "web")
+		target = "@tier=" + pick(d, "db", "web")
 	case d.happens(15):
 		g.hosts = Hosts
 		target = "@" + strings.Join(Hosts, ",")

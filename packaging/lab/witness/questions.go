@@ -34,10 +34,10 @@ func (q question) flags() string {
 	return flags
 }
 
-// randomQuestion is about the time around a use, more often a recent one. Most of its filters match that use, because a
+// randomQuestion is about the time around one of the most recent uses. Most of its filters match that use, because a
 // narrow question is the most likely to be verified.
-func (d *driver) randomQuestion() (q question) {
-	u := pick(d, d.uses[max(0, len(d.uses)-pick(d, 20, 20, 1000)):]...)
+func (d *driver) randomQuestion(recent int) (q question) {
+	u := pick(d, d.uses[max(0, len(d.uses)-recent):]...)
 	distance := func() time.Duration { return pick[time.Duration](d, 0, 0, 0, 1, 3, 20, 20, 3600) * time.Second }
 	q.since = u.at.since.Truncate(time.Second).Add(-distance())
 	q.until = u.at.until.Truncate(time.Second).Add(time.Second + distance())
@@ -109,7 +109,6 @@ func (d *driver) ask(q question) {
 }
 
 func (d *driver) askOnce(q question) (state string, got labtest.Result) {
-	const exitMissing = 4
 	folder := "/tmp/" + d.newName("evidence")
 	command := "grants --with-verdict"
 	if q.isEvidence {

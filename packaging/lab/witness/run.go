@@ -16,9 +16,12 @@ var Hosts = []string{"db1", "web1", "h3"}
 
 const (
 	stepsPerRound     = 18
-	questionsPerRound = 75
+	questionsPerRound = 55
 	patience          = 2 * time.Minute
 )
+
+// The exit codes of pim-ssh that the driver tells apart.
+const exitUsage, exitMissing = 2, 4
 
 // Counts says how often a run reached each outcome, such as "verified answers" or "event GrantRevoked".
 type Counts map[string]int
@@ -80,10 +83,16 @@ func (d *driver) playRound(chosen []step) {
 		d.request(focus)
 	}
 	for i := range len(chosen) + 1 {
-		for range max(4, stepsPerRound/(len(chosen)+1)) {
+		steps := max(4, stepsPerRound/(len(chosen)+1))
+		if i == 0 && len(chosen) > 0 && d.happens(60) { // a host that has reported nothing gives the fewest hints of a loss
+			steps = 0
+		}
+		for range steps {
 			play(pick(d, weighted...))
 		}
-		d.ask(d.randomQuestion())
+		for range 3 {
+			d.ask(d.randomQuestion(3))
+		}
 		if i < len(chosen) {
 			play(chosen[i])
 		}
@@ -91,7 +100,7 @@ func (d *driver) playRound(chosen []step) {
 
 	d.repair()
 	for range questionsPerRound {
-		d.ask(d.randomQuestion())
+		d.ask(d.randomQuestion(pick(d, 20, 20, len(d.uses))))
 	}
 	d.askReport()
 }
@@ -131,6 +140,9 @@ func (d *driver) pim(user, format string, args ...any) labtest.Result {
 // act is pim for a command that changes something. Random commands are often refused, so that is only logged.
 func (d *driver) act(user, format string, args ...any) labtest.Result {
 	got := d.pim(user, format, args...)
+	if got.Code == exitUsage {
+		d.t.Fatalf("the driver has mistyped a command: %s", got.Err)
+	}
 	refusal := ""
 	if got.Code != 0 {
 		refusal = ": " + got.Err

@@ -58,7 +58,7 @@ func (d *driver) useGrant(h *host) {
 	account := cmp.Or(g.login, g.user)
 	sudo := ""
 	anyOptions := pick(d, "", "-u postgres", "-u postgres", "--user=postgres", "-u deploy") + pick(d, "", " -i", " -g shadow")
-	if d.happens(4) {
+	if g.name == "root" && d.happens(8) {
 		anyOptions = `-u odd\$`
 	}
 	switch {
