@@ -35,6 +35,7 @@ type residueWatcher struct {
 	agent   Agent
 	escapes *escapeWatcher
 	wake    clock.Event
+	started statement.Time
 
 	mu        sync.Mutex                // guards the six fields below; never held during a scan or a write
 	baselines map[broker.Stem]*baseline // by grant, from when it opens until its changes are reported
@@ -98,6 +99,7 @@ func newResidueWatcher(c Config, out *outbox) *residueWatcher {
 	// Mark a grant as used whenever the escape watcher sees that it has sessions. This also covers sessions that began
 	// before the agent restarted.
 	w.escapes.inUse = w.markUsed
+	w.started = c.Clock.Now()
 	w.load()
 	return w
 }
@@ -120,8 +122,9 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	b.grant = &g
 	b.Uids, b.Holder = w.uidsOf(g)
 	// A new grant counts as unused until its first session. But a grant that gives Unix groups counts as used at once,
-	// because the holder's cron jobs could use those groups without any session.
-	b.reach = b.newReach(len(g.Groups) == 0)
+	// because the holder's cron jobs could use those groups without any session. So does a grant from before this agent,
+	// because the previous one may have stopped before it saved the baseline.
+	b.reach = b.newReach(len(g.Groups) == 0 && g.From >= w.started)
 	b.others = map[broker.Stem]*reach{}
 
 	w.mu.Lock()

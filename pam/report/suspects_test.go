@@ -131,3 +131,21 @@ func TestGrantStaysUnusedOnlyOverAnOrderlyRestart(t *testing.T) {
 		}
 	}
 }
+
+// The previous agent may have stopped before it saved anything about the grant.
+func TestAGrantFromBeforeTheAgentStartedIsNotCleared(t *testing.T) {
+	h := newFileMachine(t)
+	h.Enforce()
+	a := h.startAndLook()
+	a.residue.started += 600
+	stem := h.openGrant(a, "root", 900)
+	a.residue.compare(t.Context())
+	h.plant("etc/ld.so.preload", "x")
+	h.revoke(a, stem)
+	a.residue.compare(t.Context())
+
+	want := map[string][]string{string(stem.Grant()): {plantedPreload}}
+	if diff := cmp.Diff(want, h.reportedItems(statement.ResidueFound)); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/text"
-	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/storage"
+	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
 
