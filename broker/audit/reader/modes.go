@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Unenforced is a time in which a host was in observe mode or not enrolled. The audit
@@ -21,7 +22,8 @@ func (u Unenforced) String() string {
 	if u.Enrolled {
 		what = "did not enforce"
 	}
-	return fmt.Sprintf("%s %s between %s and %s, so only its own logs show who had access then", u.Host, what, u.From, u.Until)
+	return fmt.Sprintf("%s %s for %s of this period, from %s, so only its own logs show who had access then", u.Host, what,
+		text.Duration(u.Until.Sub(u.From)), u.From)
 }
 
 // DescribeUnenforced returns a line for each of these times.

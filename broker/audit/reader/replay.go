@@ -117,7 +117,9 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 
 	if len(h.Rows) == 0 {
 		hint := "pim-ssh audit list"
-		if !strings.Contains(id, "@") {
+		if strings.HasPrefix(id, "d-") {
+			hint = "pim-ssh show " + id // lists the drill's sessions
+		} else if !strings.Contains(id, "@") {
 			hint = "pim-ssh audit show " + id + "@HOST"
 		}
 		return h, log.notFound(hint, "break-glass or console session", id)

@@ -32,7 +32,7 @@ type host struct {
 var faults = [][]step{
 	{{70, (*driver).cut}},
 	{{45, (*driver).restore}, {35, (*driver).skewDate}, {15, (*driver).rollBack}, {15, (*driver).relabel},
-		{15, (*driver).switchMode}, {10, (*driver).heal}, {10, (*driver).cut}, {5, (*driver).remove}},
+		{15, (*driver).switchMode}, {10, (*driver).heal}, {10, (*driver).cut}, {5, (*driver).remove}, {30, (*driver).endAll}},
 	{{20, (*driver).wipe}, {15, (*driver).remove}},
 }
 

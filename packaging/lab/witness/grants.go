@@ -111,6 +111,15 @@ func (d *driver) endEarly(h *host) {
 	}
 }
 
+// endAll ends every open grant. A host that is cut off goes on accepting them.
+func (d *driver) endAll(*host) {
+	for _, g := range d.grants {
+		if !g.isEnded && g.window.has(time.Now()) {
+			d.end(g)
+		}
+	}
+}
+
 func (d *driver) end(g *grant) {
 	g.isEnded = true
 	if d.happens(50) {

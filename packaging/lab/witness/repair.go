@@ -28,11 +28,7 @@ func (d *driver) repair() {
 			d.setSkew(h, 0)
 		}
 	}
-	for _, g := range d.grants {
-		if !g.isEnded && g.window.has(time.Now()) {
-			d.end(g)
-		}
-	}
+	d.endAll(nil)
 
 	// A host that missed the early end of a grant may have accepted it until it expired.
 	expiry := d.lastExpiry()

@@ -34,7 +34,8 @@ func TestEveryoneWhoWasEligibleInThePeriodIsListed(t *testing.T) {
 	revise(d, log, func(doc *policy.Document) { setEligible(doc, "alice", "yann") })
 
 	_, page := pageOf(t, d, log)
-	wantText(t, page, "Eligible:</b> alice, yann (from Dec 2), zoe (until Dec 2)<", `id="revisions">1<`)
+	wantText(t, page, "Eligible:</b> alice, yann (from Dec 2), zoe (until Dec 2)<", `id="revisions">1<`,
+		"Limited eligibility: late from 2027-01-10")
 }
 
 func TestEachHostIsListedWithItsMode(t *testing.T) {

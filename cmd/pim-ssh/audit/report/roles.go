@@ -135,6 +135,9 @@ func describeRole(role policy.Role) string {
 	}
 
 	hosts := cmp.Or(policyfile.ShortSelector(role.Hosts), summary.AdminScope)
+	for _, e := range role.Dated {
+		approval += ". Limited eligibility: " + e.String()
+	}
 	return fmt.Sprintf("Gives %s on %s for up to %s. Approval: %s.", requestview.WhatText(role), hosts, text.Duration(role.Longest), approval)
 }
 
