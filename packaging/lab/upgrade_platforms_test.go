@@ -347,7 +347,7 @@ func (u *productionUpgrade) switchRules(t *testing.T) {
 			got = u.As(t, user, "sh", "-c", command)
 			return got.Code != 0
 		})
-		wantSaid(t, got.Refused(t), "written by a newer pim-brokerd")
+		wantSaid(t, got.Refused(t), "this pim-ssh is too old")
 	}
 	u.backUp(t)
 }

@@ -111,18 +111,25 @@ func (l *usedDeployment) useReleasedClient(old build) {
 	l.people["erin"].mustRun(old, 6, "cert", "g-"+l.stems[what])
 }
 
-// auditWithReleasedClient checks what upgrading.md says about 0.5.0 and later under newer rules. Searches keep working,
-// and each command that replays the audit log names the cause of its failure.
+// auditWithReleasedClient checks what upgrading.md says about 0.5.0 and later under newer rules. 0.5.0 can still search,
+// and every other command that reads the audit log names the cause of its failure.
 func (l *usedDeployment) auditWithReleasedClient(old build) {
 	l.t.Helper()
 	frank := l.people["frank"]
-	for _, command := range []string{"list --since 1d", "export --since 1d", "grants --since 1d", "report --out released.html"} {
-		frank.mustRun(old, 0, strings.Fields("audit "+command)...)
+	searches := []string{"audit list --since 1d", "audit export --since 1d", "audit grants --since 1d", "audit report --out released.html"}
+	replays := []string{"audit verify", "audit list", "audit show g-" + l.stems["open"], "cluster backup new --to " + read(l.t, l.age+".pub")}
+	refused := append(replays, searches...)
+	cause := "this pim-ssh is too old"
+	if l.release.rules == 8 {
+		refused = replays
+		cause = "written by a newer pim-brokerd"
+		for _, command := range searches {
+			frank.mustRun(old, 0, strings.Fields(command)...)
+		}
 	}
-	backUp := "cluster backup new --to " + read(l.t, l.age+".pub")
-	for _, command := range []string{"audit verify", "audit list", "audit show g-" + l.stems["open"], backUp} {
+	for _, command := range refused {
 		out, talk, code := frank.run(old, strings.Fields(command)...)
-		if code != 1 || !strings.Contains(talk, "written by a newer pim-brokerd") {
+		if code != 1 || !strings.Contains(talk, cause) {
 			l.t.Errorf("%s: exit %d\n%s%s", command, code, out, talk)
 		}
 	}
