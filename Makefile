@@ -15,8 +15,11 @@ PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu
 VERSION := 0.7.0
 # Tests then share compiled packages with the programs that they build. Both are linked without debug information.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false $(NO_INLINING)
-# Our packages compile a third faster without inlining. What is installed, released or measured keeps it.
-demo playground test test-slow test-slow-lab unit lab-test lint: export NO_INLINING = '-gcflags=pim-ssh/...=-l -dwarf=false'
+# Packages compile a third faster without inlining. Go's own packages and the JSON library keep it, because tests spend
+# their time there. So does all that is installed, released or measured.
+UNINLINED := pim-ssh github.com go.opentelemetry.io google.golang.org
+demo playground test test-slow test-slow-lab unit lab-test lint: export NO_INLINING = \
+  $(foreach from,$(UNINLINED),'-gcflags=$(from)/...=-l -dwarf=false') -gcflags=github.com/go-json-experiment/...=-dwarf=false
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 # The slowest packages start first, so that no core is idle at the end.
