@@ -9,13 +9,13 @@ import (
 
 // These are the two limits in SECURITY.md, under "Verified". Nothing else excuses a missing use.
 const (
-	lastSeconds    = 15 * time.Second
+	reportingTime  = 15 * time.Second
 	clockTolerance = 2 * time.Minute
 )
 
 // mayBeHidden reports whether SECURITY.md lets a verified answer lack a use in its period.
 func (d *driver) mayBeHidden(q question, u *use) bool {
-	isJustBefore := func(at time.Time) bool { return period{u.at.since, u.at.until.Add(lastSeconds)}.has(at) }
+	isJustBefore := func(at time.Time) bool { return period{u.at.since, u.at.until.Add(reportingTime)}.has(at) }
 	mayBeLost := func(g *grant) bool { return slices.ContainsFunc(d.restores, g.window.has) }
 	hasNoLoggedGrant := u.kind == byBreakglass || slices.ContainsFunc(d.allowing(u), mayBeLost)
 	mayBeOnItsWay := isJustBefore(q.asked) && !u.host.isSilent
@@ -142,7 +142,7 @@ func (a answer) checkModes(last line) {
 	for _, h := range a.hosts {
 		isNamed := slices.Contains(last.NotEnforced, struct{ Host string }{h.name})
 		mustBeNamed := func(at time.Time) bool {
-			reported := period{at, at}.widened(lastSeconds)
+			reported := period{at, at}.widened(reportingTime)
 			return a.q.contains(reported) && !reported.has(a.q.asked) && !slices.ContainsFunc(h.lastChance, reported.has)
 		}
 		if !isNamed && cmp.Or(a.q.host, h.name) == h.name && slices.ContainsFunc(h.observed, mustBeNamed) {
