@@ -156,6 +156,9 @@ protect() {
 
 refused_without_grant() {
   sudo_is_refused || fail "$ACCOUNT must be able to log in, but not to use its sudo rule"
+  # The agent finds this too, but only a few steps later. Other findings do not fail the test.
+  run pim-hostd doctor --holes -o json || true
+  ! grep -q pam_lets_pass "$work/output" || fail "PAM allows access without a grant"
 }
 
 log_in() {
