@@ -79,7 +79,7 @@ lab-test: need-root deps ## run tests on real machines (RUN=Name selects; TAGS=s
 test-platforms: export LAB_SHORTCUTS = no
 test-platforms: need-root deps ## test on Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows; and all old releases
 	@.ci/deps $(PLATFORM_PACKAGES)
-	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine in-use in-use-sudo-rs
+	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine in-use in-use-sudo-rs in-use-containers
 	.ci/suite "-only platforms -tags lab,slow,platforms -count=1 -parallel 4 -timeout 60m ./packaging/lab" \
 	  "-only platforms -tags platforms -count=1 ./cmd/pim-brokerd" \
 	  "-tags root,slow,platforms -count=1 -timeout 60m ./packaging/test/compat"

@@ -21,7 +21,8 @@ join_cgroup() { # NAME: this process moves to the lab's cgroup of that name
 
 # boot MACHINE: start it and return at once. Runs in the holder's namespaces.
 boot() {
-  local hierarchy=SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 mount=:
+  local hierarchy=SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 mount=: options=()
+  [ "$(system_of "$1")" != in-use-containers ] || allow_containers "$1"
   [ ! -e "$STATE/machines/$1/disks" ] || mount="LAB=$LAB ${HERE@Q}/lab _mount $1"
   [ ! -e "$STATE/machines/$1/hybrid" ] || hierarchy=LAB=hybrid # a dummy variable, so that nspawn chooses
   (
@@ -32,8 +33,22 @@ boot() {
     exec setsid env -i PATH="$PATH" $hierarchy unshare --mount sh -c \
       "$mount"' && mkdir -p /run/systemd && mount -t tmpfs lab /run/systemd && exec systemd-nspawn "$@"' nspawn \
       -q -D "$DISKS/$1/root" -M "$1" --boot --network-bridge=lab --register=no --keep-unit --link-journal=no --resolv-conf=off --timezone=off \
-      </dev/null >"$STATE/machines/$1/console" 2>&1
+      "${options[@]}" </dev/null >"$STATE/machines/$1/console" 2>&1
   ) &
+}
+
+# allow_containers MACHINE: add to `options` what container runtimes need from nspawn. Their stores cannot be on the
+# machine's own disk, because an overlay cannot hold the writable layer of another.
+allow_containers() {
+  local dir
+  options+=('--system-call-filter=bpf @keyring')
+  for dir in /var/lib/{docker,containerd,containers} /home; do
+    if [ ! -d "$DISKS/$1/stores$dir" ]; then
+      mkdir -p "$DISKS/$1/root$dir" "$DISKS/$1/stores${dir%/*}"
+      cp -a "$DISKS/$1/root$dir" "$DISKS/$1/stores$dir"
+    fi
+    options+=("--bind=$DISKS/$1/stores$dir:$dir")
+  done
 }
 
 # await_boot MACHINE …: wait until lab.service runs on each

@@ -1,7 +1,7 @@
 # systems.sh: the systems that a machine can have. All are made of Debian's packages: for Ubuntu, the RHEL family and
 # Windows they are stand-ins.
 # shellcheck shell=bash disable=SC2034
-SYSTEMS=(bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine directory cloud in-use in-use-sudo-rs)
+SYSTEMS=(bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine directory cloud in-use in-use-sudo-rs in-use-containers)
 
 COMMON_PACKAGES=systemd,systemd-sysv,dbus,dbus-user-session,sudo,openssh-server,openssh-client,openssh-sftp-server,libpam-systemd,libnss-systemd
 COMMON_PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,screen,rsync,netcat-openbsd
@@ -9,6 +9,7 @@ COMMON_PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,screen,rsync,netca
 # The software of a host that is in use, and its clients for desk.
 IN_USE_PACKAGES=postgresql,nginx,ifupdown,busybox,fuse3,bindfs,borgbackup,monitoring-plugins-basic,nagios-nrpe-server
 IN_USE_PACKAGES+=,nagios-nrpe-plugin,supervisor,git,ansible-core,python3-apt,acl,pkexec,logrotate,curl,xauth,lsof,login
+CONTAINER_PACKAGES=docker.io,docker-cli,docker-compose,podman,crun,catatonit,aardvark-dns,nftables,passt,uidmap,systemd-container
 
 # describe_system NAME: set
 #   SUITE, PACKAGES  what is installed from Debian
@@ -35,6 +36,7 @@ describe_system() {
     cloud) SUITE=bookworm PACKAGES+=,cloud-init,curl ;;
     in-use) SUITE=bookworm PACKAGES+=,$IN_USE_PACKAGES,isc-dhcp-client ;;
     in-use-sudo-rs) SUITE=forky ADAPTER=sudo-rs.sh PACKAGES+=,$IN_USE_PACKAGES,dhcpcd-base,sudo-rs,rust-coreutils ;;
+    in-use-containers) SUITE=trixie ADAPTER=containers.sh PACKAGES+=,$IN_USE_PACKAGES,dhcpcd-base,$CONTAINER_PACKAGES ;;
     wine) SUITE=trixie PACKAGES+=,login,wine,wine64 ;;
     # For `lab up --directory`: the provider, the hosts and desk. The portal asks for a web server, and the package of
     # its uwsgi application is the smallest that counts as one.
