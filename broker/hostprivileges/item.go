@@ -151,6 +151,9 @@ func WorstFirst(items []string) []string {
 		if p.Void {
 			return len(privilegeOrder) + 1
 		}
+		if p.Kind == KindSetuid && statement.IsLesserSetuid(item) {
+			p.Kind = KindGroup
+		}
 		if i := slices.Index(privilegeOrder, p.Kind); i >= 0 {
 			return i
 		}

@@ -23,8 +23,7 @@ func (r Residue) Items(most int) []string {
 	}
 	found = found.WorstFirst()
 	if len(found.Findings) > room {
-		found.More = len(found.Findings) - (room - 1)
-		found.Findings = found.Findings[:room-1]
+		found = found.Cut(room - 1)
 	}
 	return found.Items()
 }

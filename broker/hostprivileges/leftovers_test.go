@@ -27,6 +27,30 @@ func TestResidueKeepsTheWorstWhenItIsCut(t *testing.T) {
 	}
 }
 
+func TestAStoppedScanIsNeverCutFromAReportOrItsSummary(t *testing.T) {
+	const stopped = "unknown: after: the scan stopped"
+	r := Residue{Findings: append(slices.Repeat([]string{"changed: /bin/ls: program, mode 0755"}, 200), stopped)}
+	items := r.Items(100)
+	got := statement.Report{What: statement.ResidueFound, Items: items}.LeftBehind()
+	if len(items) != 100 || !strings.HasSuffix(got.Summary(), stopped+" and 196 more") {
+		t.Errorf("%d items: %s", len(items), got.Summary())
+	}
+}
+
+func TestSetuidRootComesBeforeOtherSetuidFiles(t *testing.T) {
+	for _, root := range []string{"planted: /z: setuid, mode 4755", "changed: /z: setuid, mode 6755 of 0:4, was mode 0755 of 1:1"} {
+		r := Residue{Findings: []string{"planted: /a: setuid, mode 4755 of 1000:1000", "planted: /b: setuid, mode 2755 of 0:42",
+			"removed: /c: setuid, mode 4755", root}}
+		if items := r.Items(100); items[0] != root {
+			t.Errorf("%q", items)
+		}
+	}
+	const root = "setuid: /z, mode 2755: mode 4755, of no package"
+	if items := WorstFirst([]string{"setuid: /a: mode 4755 of 1000:1000, of no package", root}); items[0] != root {
+		t.Errorf("%q", items)
+	}
+}
+
 func FuzzResidueItems(f *testing.F) {
 	f.Add("not by this grant: x\nplanted: a: keys\nand 3 more\nbeside: g-a: open in the same time")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Residue lists the changes that a host found when it scanned itself after a grant, such as a new sudo rule. Use
@@ -57,8 +58,33 @@ func (f Finding) rank() int {
 	kind := max(0, slices.Index(findingKinds, f.Kind))
 	if f.isUnchecked() {
 		kind = len(findingKinds)
+	} else if f.Kind == "setuid" && (f.Change == ChangeRemoved || IsLesserSetuid(f.Text)) {
+		kind = slices.Index(findingKinds, "group")
 	}
 	return kind*len(changes) + max(0, slices.Index(changes, f.Change))
+}
+
+// IsLesserSetuid reports whether a host's line about a setuid or setgid file shows that the file is not setuid root.
+func IsLesserSetuid(line string) bool {
+	var mode, uid uint32
+	parts := strings.SplitN(line, ": ", 3)
+	n, _ := fmt.Sscanf(strings.TrimPrefix(parts[len(parts)-1], "setuid, "), "mode %o of %d", &mode, &uid) // root is not named
+	return n > 0 && (mode&0o4000 == 0 || uid != 0)
+}
+
+// Cut returns a copy of r with at most the given number of findings, and counts the others in More. It keeps the first
+// ones, and those that say that the check is incomplete.
+func (r Residue) Cut(most int) Residue {
+	r.Findings = slices.Clone(r.Findings)
+	for len(r.Findings) > most {
+		last := len(r.Findings) - 1
+		for last > 1 && r.Findings[last].Change == ChangeUnknown {
+			last--
+		}
+		r.Findings = slices.Delete(r.Findings, last, last+1)
+		r.More++
+	}
+	return r
 }
 
 // WorstFirst returns a copy of r with the findings sorted from most to least severe.

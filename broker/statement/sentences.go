@@ -128,10 +128,10 @@ func (r Residue) BesideText() string {
 
 // Summary formats up to five findings on one line, and says how many more there are.
 func (r Residue) Summary() string {
-	shown := min(len(r.Findings), 5)
-	line := strings.Join(Residue{Findings: r.Findings[:shown]}.Items(), "; ")
-	if more := r.More + len(r.Findings) - shown; more > 0 {
-		line += " " + fmt.Sprintf(moreFormat, more)
+	r = r.Cut(5)
+	line := strings.Join(Residue{Findings: r.Findings}.Items(), "; ")
+	if r.More > 0 {
+		line += " " + fmt.Sprintf(moreFormat, r.More)
 	}
 	return line
 }

@@ -61,8 +61,8 @@ func (s Scan) Since(earlier Snapshot) []Change {
 	for _, c := range Diff(before, after) {
 		pkg, byPackage := c.packageThatMade(before, after)
 		switch {
-		// Ignore paths on a file system that hung during either scan. Snapshot.LeftOut already reports those.
-		case isBelowAny(c.Subject, earlier.Skipped), isBelowAny(c.Subject, after.Skipped):
+		case c.Before.Mark == "" && earlier.missed(c.Subject, c.After.Kind), c.After.Mark == "" && after.missed(c.Subject, c.Before.Kind):
+		case earlier.predatesContainers() && c.isOfUpgrade(earlier):
 		case byPackage && before.Packages != nil && (before.Packages[pkg].Version == "" || after.Packages[pkg].Version == ""):
 			kinds[pkg] = append(kinds[pkg], string(max(c.Before.Kind, c.After.Kind)))
 		case byPackage, c.isOfWatchedHomes(before, after), c.isOurNewAccount(before, s):
@@ -79,6 +79,37 @@ func (s Scan) Since(earlier Snapshot) []Change {
 		changes = append(changes, Change{"package " + pkg, state(before.Packages[pkg]), state(after.Packages[pkg])})
 	}
 	return changes
+}
+
+// searchedKinds are the kinds of files that the search for programs finds.
+var searchedKinds = []Kind{setuidFile, capabilityFile, "device", "program"}
+
+// missed reports whether the scan may have overlooked a file. Snapshot.LeftOut then says so.
+func (p Snapshot) missed(path string, kind Kind) bool {
+	return isBelowAny(path, p.Skipped) || (slices.Contains(searchedKinds, kind) && slices.ContainsFunc(p.Skipped, func(dir string) bool {
+		return strings.HasSuffix(dir, searchOnly) && strings.HasPrefix(path, dir)
+	}))
+}
+
+// Gaps returns a line for each thing that this scan or an earlier one could not check.
+func (s Scan) Gaps(earlier Snapshot) (lines []string) {
+	add := func(when, line string) {
+		if strings.HasPrefix(line, scanStopped) {
+			lines = append(lines, "unknown: "+when+": "+line) // such a line is never cut from a report
+		} else {
+			lines = append(lines, "left out: "+when+": "+line)
+		}
+	}
+	for _, line := range s.Snapshot.LeftOut {
+		add("after", line)
+	}
+	for _, line := range earlier.LeftOut {
+		wasOfImages := earlier.predatesContainers() && strings.HasPrefix(line, tooManySetuid)
+		if !slices.Contains(s.Snapshot.LeftOut, line) && !wasOfImages {
+			add("before", line)
+		}
+	}
+	return lines
 }
 
 // givesRoot lists the kinds of files that can give root directly. A new file of such a kind is reported even if a

@@ -14,6 +14,6 @@
 // must not be reworded.
 //
 // pam/report decides when to scan. `pim-hostd surface` runs the scan outside the agent's unit, which cannot read home
-// directories. Read snapshot.go first, then paths.go (what is read), changes.go and standing.go. stalls.go skips
-// file systems that hang.
+// directories. Read snapshot.go first, then paths.go (what is read), changes.go and standing.go. walk.go shares the
+// limit of files among directories, stalls.go skips file systems that hang, and stores.go and runtimes.go know containers.
 package privileges

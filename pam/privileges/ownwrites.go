@@ -65,7 +65,7 @@ func (m Machine) configuration(ctx context.Context) map[string]State {
 	for _, w := range watched(m.Platform) {
 		for _, path := range w.paths {
 			if isBelow(path, "/etc", "/run", "/var") {
-				s.paths(ctx, w.kind, path, m.Limits.Files)
+				s.paths(ctx, w.kind, path, maxWatchedFiles)
 			}
 		}
 	}

@@ -49,6 +49,8 @@ var watchedEverywhere = []watchedPaths{
 		"/etc/dhcp", "/etc/ppp", "/etc/NetworkManager",
 		"/etc/networkd-dispatcher", "/etc/dbus-1", "/usr/share/dbus-1/system-services",
 		"/etc/letsencrypt/renewal-hooks", "/etc/pim-ssh", "/var/lib/pim-ssh/enforcing"}},
+	{"root's hook", containerSettings},
+	{"unit", containerUnits}, // after containerSettings, which contain some of them
 	{"device", []string{"/dev/mem", "/dev/kmem", "/dev/port", "/dev/sd*", "/dev/vd*", "/dev/xvd*", "/dev/nvme*",
 		"/dev/dm-*", "/dev/mapper/*"}},
 }
@@ -67,16 +69,14 @@ var grantFiles = regexp.MustCompile(`^/run/(?:pim-ssh/sudoers\.d/g-|systemd/tran
 // programDirs is root's search path.
 var programDirs = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
 
-// setuidDirs are searched for setuid files, in this order. A scan stops at a maximum number of files, so the
-// directories that ordinary users can write to come last. Otherwise a user could fill one of them to stop the scan
-// before it finds a file elsewhere.
+// setuidDirs are searched for setuid files. Each gets an equal share of a scan's limit of files.
 var setuidDirs = []string{"/usr", "/etc", "/root", "/opt", "/srv", "/boot", "/run", "/var", "/mnt", "/media",
 	"/dev/shm", "/run/user", "/tmp", "/var/tmp", "/home"}
 
 // startFiles are the files in a home directory that a shell or sshd reads at login.
 var startFiles = []string{".ssh/rc", ".ssh/environment", ".profile", ".bash_profile", ".bash_login", ".bashrc",
 	".bash_logout", ".zshrc", ".zshenv", ".zprofile", ".pam_environment",
-	".config/systemd/user"}
+	".config/systemd/user", homeQuadlets}
 
 // keyFiles are the files in a home where sshd looks for keys by default.
 var keyFiles = []string{".ssh/authorized_keys", ".ssh/authorized_keys2"}

@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
 )
 
 // foreignFileSystems are the network, FUSE and pseudo file systems, which are not searched for programs.
@@ -25,53 +27,48 @@ var foreignFileSystems = map[int64]bool{
 
 // programs finds setuid and setgid files, files with capabilities, device nodes, and every program in root's search
 // path.
-func (s *scanner) programs(ctx context.Context) {
-	tops := map[string]bool{}
-	var order []string
+func (s *scanner) programs(ctx context.Context, accounts []system.Account) {
+	var tops []string
+	inPath := map[string]bool{}
 	for _, top := range slices.Concat(programDirs, setuidDirs) {
-		real, err := s.realPath(top)
-		if err != nil || tops[real] {
-			continue
+		if real, err := s.realPath(top); err == nil && !slices.Contains(tops, real) {
+			tops = append(tops, real)
+			inPath[real] = slices.Contains(programDirs, top)
 		}
-		tops[real] = true
-		order = append(order, real)
 	}
-	for _, top := range order {
-		s.walk(ctx, top, tops)
+
+	stores := s.findStores(accounts, tops)
+	entered := map[string]bool{}
+	w := walk{s, func(path string, entry fs.DirEntry, in *zone) bool {
+		isInPath, isTop := inPath[path]
+		if isTop {
+			if entered[path] { // a top inside another one, such as /var/tmp, is searched only once
+				return false
+			}
+			entered[path] = true
+			in.inPath = isInPath
+		}
+		if (entry.IsDir() && s.isForeign(path)) || (entry.Type()&fs.ModeSymlink != 0 && !in.inPath) {
+			return false
+		}
+
+		info, err := entry.Info()
+		if err == nil && (isTop || !info.IsDir()) {
+			s.program(path, info, *in, stores)
+		}
+		return err != nil || !info.IsDir() || stores.enter(path, info, in)
+	}}
+	s.noteUnfinished(w.run(ctx, s.Limits.Files, tops...), searchOnly)
+
+	for _, paths := range s.setuid {
+		for _, path := range paths {
+			s.add(setuidFile, path)
+		}
 	}
 }
 
 func (s *scanner) realPath(path string) (string, error) {
 	return guarded(&s.stalls, s.path(path), func() (string, error) { return filepath.EvalSymlinks(s.path(path)) })
-}
-
-// walk searches the directory tree at top for files that can give privileges. It skips the other directories in tops,
-// which get their own walk. It also skips network, FUSE and pseudo file systems.
-func (s *scanner) walk(ctx context.Context, top string, tops map[string]bool) {
-	inPath := slices.ContainsFunc(programDirs, func(dir string) bool {
-		real, err := s.realPath(dir)
-		return err == nil && real == top
-	})
-
-	s.stalls.walk(top, func(path string, d fs.DirEntry, err error) error {
-		switch {
-		case s.stop(ctx):
-			return fs.SkipAll
-		case err != nil:
-			if !errors.Is(err, fs.ErrNotExist) {
-				s.omit("%s: %v", s.machinePath(path), err)
-			}
-			return nil
-		case d.IsDir() && ((path != top && tops[path]) || s.isForeign(path)):
-			return fs.SkipDir
-		case d.IsDir() && path != top, d.Type()&fs.ModeSymlink != 0 && !inPath:
-			return nil
-		}
-		if info, err := d.Info(); err == nil {
-			s.program(path, info, inPath)
-		}
-		return nil
-	})
 }
 
 func (s *scanner) isForeign(dir string) bool {
@@ -80,18 +77,23 @@ func (s *scanner) isForeign(dir string) bool {
 }
 
 // program adds a file if it can give privileges.
-func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
+func (s *scanner) program(path string, info fs.FileInfo, in zone, stores stores) {
 	mode := info.Mode()
+	isSetuid := mode.IsRegular() && mode&(fs.ModeSetuid|fs.ModeSetgid) != 0
 	capability := ""
 	if mode.IsRegular() && mode.Perm()&0o111 != 0 {
 		capability = capabilityOf(path)
 	}
+	if in.inStore && in.user != 0 {
+		isSetuid = isSetuid && stores.givesOtherID(accessOf(info), in.user)
+		if len(capability) == namespacedCapability {
+			capability = ""
+		}
+	}
 
 	switch {
-	case mode.IsRegular() && mode&(fs.ModeSetuid|fs.ModeSetgid) != 0:
-		if s.countSetuid(info) {
-			s.add(setuidFile, path)
-		}
+	case isSetuid:
+		s.addSetuid(path, accessOf(info))
 	case capability != "":
 		s.add(capabilityFile, path)
 		if e, added := s.states[s.machinePath(path)]; added {
@@ -101,7 +103,7 @@ func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 		}
 	case deviceNumber(info) != 0 && !strings.HasPrefix(s.machinePath(path), "/dev/"):
 		s.add("device", path)
-	case inPath:
+	case in.inPath:
 		s.states[s.machinePath(path)] = State{Kind: "program", Mark: markOf(modeAndOwner(info) + sizeAndTimes(info)),
 			Detail: accessOf(info).String(), Access: accessOf(info)}
 	}
@@ -118,23 +120,29 @@ func deviceNumber(info fs.FileInfo) uint64 {
 
 // maxSetuid limits the setuid and setgid files that are reported for each owner and group other than root, because
 // anybody can make any number of them.
-const maxSetuid = 10
+const (
+	maxSetuid     = 10
+	tooManySetuid = "more than 10 setuid files of "
+)
 
-// countSetuid counts a setuid file towards the limit for its owner and group (maxSetuid), and returns false once that
-// limit is exceeded. Files that root owns have no limit.
-func (s *scanner) countSetuid(info fs.FileInfo) bool {
-	access := accessOf(info)
+// addSetuid adds a setuid file of root at once. Of other owners, it keeps the first files by name for later, so that
+// the choice does not depend on the order of the walk.
+func (s *scanner) addSetuid(path string, access Access) {
 	if access.UID == 0 {
-		return true
+		s.add(setuidFile, path)
+		return
 	}
 	who := fmt.Sprintf("%d:%d", access.UID, access.GID)
-	s.setuid[who]++
-	if s.setuid[who] > maxSetuid {
-		s.omit("more than %d setuid files of %s", maxSetuid, who)
-		return false
+	paths := append(s.setuid[who], path)
+	slices.Sort(paths)
+	if len(paths) > maxSetuid {
+		s.omit(tooManySetuid+"%s", who)
 	}
-	return true
+	s.setuid[who] = paths[:min(len(paths), maxSetuid)]
 }
+
+// namespacedCapability is the length, in hex digits, of a file capability that applies only inside a user namespace.
+const namespacedCapability = 48
 
 func capabilityOf(path string) string {
 	var value [64]byte

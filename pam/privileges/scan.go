@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"unicode/utf8"
 
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/system"
@@ -21,22 +22,30 @@ import (
 // scanner reads the machine's files to build one Snapshot.
 type scanner struct {
 	Machine
-	states  map[string]State
-	stalls  stalls
-	leftOut []string
-	files   int
-	setuid  map[string]int // the number of setuid files found so far, keyed by "UID:GID"
-	stopped bool           // the scan has reached its file or time limit
+	states    map[string]State
+	stalls    stalls
+	leftOut   []string
+	setuid    map[string][]string // the first setuid files by name that root does not own, keyed by "UID:GID"
+	unreached []string            // what the limits of files and time left out, for Snapshot.Skipped
+	stoppedIn []string            // the same, as fewer directories
 }
 
 func (m Machine) newScanner() *scanner {
-	return &scanner{Machine: m, states: map[string]State{}, setuid: map[string]int{}, stalls: stalls{limit: m.Limits.Stall}}
+	return &scanner{Machine: m, states: map[string]State{}, setuid: map[string][]string{}, stalls: stalls{limit: m.Limits.Stall}}
 }
 
 // path prefixes a path on the scanned machine with m.Root. machinePath is the inverse.
 func (m Machine) path(path string) string { return filepath.Join(m.Root, path) }
 func (m Machine) machinePath(path string) string {
-	return "/" + strings.TrimPrefix(strings.TrimPrefix(path, filepath.Clean(m.Root)), "/")
+	return validText("/" + strings.TrimPrefix(strings.TrimPrefix(path, filepath.Clean(m.Root)), "/"))
+}
+
+// validText escapes a file name that is not UTF-8, because a snapshot with such a name could not be saved as JSON.
+func validText(name string) string {
+	if utf8.ValidString(name) {
+		return name
+	}
+	return hostprivileges.Escape(name)
 }
 
 // maxLeftOut limits the lines in Snapshot.LeftOut. It applies separately to unreadable paths and to paths that hang.
@@ -48,44 +57,24 @@ func (s *scanner) omit(format string, args ...any) {
 	}
 }
 
-// stop counts one more file, and reports whether the scan has reached its file or time limit.
-func (s *scanner) stop(ctx context.Context) bool {
-	s.files++
-	if !s.stopped && (ctx.Err() != nil || s.files > s.Limits.Files) {
-		s.stopped = true
-		s.omit("the scan stopped after %d files: it reached its limit of files or time", s.files)
-	}
-	return s.stopped
-}
-
-// maxHomeFiles is how many files are scanned below each watched path in a home directory, such as .config/systemd/user.
-// Without it, a user could create so many files there that the whole scan stops at its file limit.
-const maxHomeFiles = 50
+// These limit the files below each watched path, and below each one in a home directory, such as .config/systemd/user.
+const (
+	maxWatchedFiles = 20_000
+	maxHomeFiles    = 500
+)
 
 // paths walks each path that matches the glob pattern, and adds its files and symlinks to the snapshot. The argument
-// "most" limits how many files it reads below each match.
+// "most" limits how many files it reads.
 func (s *scanner) paths(ctx context.Context, kind Kind, pattern string, most int) {
 	pattern = s.path(pattern)
 	found, _ := guarded(&s.stalls, pattern, func() ([]string, error) { return filepath.Glob(pattern) }) // the patterns are valid
-	for _, top := range found {
-		had := s.files
-		s.stalls.walk(top, func(path string, d fs.DirEntry, err error) error {
-			switch {
-			case s.stop(ctx):
-				return fs.SkipAll
-			case s.files-had > most:
-				s.omit("%s: only the first %d files were scanned", s.machinePath(top), most)
-				return fs.SkipAll
-			case errors.Is(err, fs.ErrNotExist), s.isTemporary(path):
-				return nil
-			case err != nil:
-				s.omit("%s: %v", s.machinePath(path), err)
-				return nil
-			}
+	w := walk{s, func(path string, entry fs.DirEntry, _ *zone) bool {
+		if !s.isTemporary(path) && !s.isRuntimesOwn(path, entry) {
 			s.add(kind, path)
-			return nil
-		})
-	}
+		}
+		return true
+	}}
+	s.noteUnfinished(w.run(ctx, most, found...), "")
 }
 
 func (s *scanner) isTemporary(path string) bool {
@@ -146,7 +135,7 @@ func (m Machine) stateOf(kind Kind, path string) (_ State, unread error) {
 		target, _ := os.Readlink(path)
 		fmt.Fprintln(mark, target)
 		access = Access{}
-		detail = "link to " + target
+		detail = "link to " + validText(target)
 		if to, err := os.Stat(path); err == nil && to.Mode().IsRegular() {
 			unread = m.content(mark, path, to)
 		}

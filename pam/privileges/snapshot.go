@@ -2,6 +2,8 @@ package privileges
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"pim-ssh/broker/hostprivileges"
@@ -20,7 +22,7 @@ type Machine struct {
 
 // Limits limit one scan.
 type Limits struct {
-	Files int           // how many files are read
+	Files int           // how many files are searched for programs
 	Bytes int64         // how much of one file is read; a larger file is compared by size and times
 	Time  time.Duration // the time limit for the whole scan
 	Stall time.Duration // the time limit for one file system call; a slower path is skipped
@@ -68,11 +70,13 @@ type Snapshot struct {
 	States  map[string]State `json:"entries"`
 	LeftOut []string         `json:"left_out,omitempty"` // what could not be read, or was too much to read
 	Homes   []string         `json:"homes,omitzero"`     // the homes of grant-only accounts, whose startup files are watched
-	Skipped []string         `json:"skipped,omitempty"`  // paths whose file system hung, so their contents are unknown
+	Skipped []string         `json:"skipped,omitempty"`  // paths whose contents are unknown, because they hung or were not reached
 
 	// Packages and Origins are filled in by WithOrigins.
 	Packages map[string]Package `json:"packages,omitempty"`
 	Origins  map[string]Origin  `json:"origins,omitempty"`
+
+	hung []string // the paths that hung, with Machine.Root
 }
 
 // Scan is the result of one scan, as `pim-hostd surface` prints it.
@@ -103,16 +107,32 @@ func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 	s.accounts()
 	for _, w := range watched(m.Platform) {
 		for _, path := range w.paths {
-			s.paths(ctx, w.kind, path, m.Limits.Files)
+			s.paths(ctx, w.kind, path, maxWatchedFiles)
 		}
 	}
 	homes := s.homes(ctx, accounts)
-	s.programs(ctx)
+	s.programs(ctx, accounts)
 	s.dropEndedGrants()
 
+	s.states[knowsContainers] = State{Kind: "format"}
+
 	skipped, lines := s.skipped()
+	if len(s.stoppedIn) > 0 {
+		where := strings.Join(slices.Compact(slices.Sorted(slices.Values(s.stoppedIn))), ", ")
+		lines = slices.Insert(lines, 0, scanStopped+" at its limit of files or time, and did not finish "+hostprivileges.Escape(where))
+	}
 	return Snapshot{At: m.Now().UTC().Truncate(time.Second), States: s.states, LeftOut: append(lines, s.leftOut...),
-		Homes: homes, Skipped: skipped}, nil
+		Homes: homes, Skipped: append(skipped, s.unreached...), hung: s.stalls.paths}, nil
+}
+
+// Stopped returns the line of LeftOut that says where the scan stopped, or "" if it reached no limit.
+func (p Snapshot) Stopped() string {
+	for _, line := range p.LeftOut {
+		if strings.HasPrefix(line, scanStopped) {
+			return line
+		}
+	}
+	return ""
 }
 
 func (e State) description() string {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
 	"pim-ssh/pam/enforce/configfiles"
 )
 
@@ -62,16 +64,45 @@ func takeSnapshot(t *testing.T, m Machine) Snapshot {
 	return p
 }
 
-// TestScanStopsAtItsLimits also checks that LeftOut says so.
-func TestScanStopsAtItsLimits(t *testing.T) {
+func TestScanSaysThatItStoppedAtItsLimits(t *testing.T) {
+	for _, limits := range []Limits{{Files: 1, Time: time.Hour}, {Files: 1 << 20}} {
+		m := testMachine(t)
+		whole := takeSnapshot(t, m)
+		m.Limits.Files, m.Limits.Time = limits.Files, limits.Time
+		p := takeSnapshot(t, m)
+		if len(p.LeftOut) != 1 || !strings.Contains(p.Stopped(), "/home") {
+			t.Errorf("%+v: %q", limits, p.LeftOut)
+		}
+		if changes := append(Scan{Snapshot: p}.Since(whole), Scan{Snapshot: whole}.Since(p)...); len(changes) > 0 {
+			t.Errorf("%+v: what was not reached counts as changed: %q", limits, lines(changes))
+		}
+	}
+}
+
+func TestNamesThatAreNotUTF8CanBeSaved(t *testing.T) {
 	m := testMachine(t)
-	m.Limits.Files = 5
-	if p := takeSnapshot(t, m); len(p.LeftOut) != 1 || !strings.Contains(p.LeftOut[0], "after 6 files") {
-		t.Errorf("%q", p.LeftOut)
+	writeFile(t, m, "/tmp/\xff", "", 0o755|os.ModeSetuid)
+	must(t, os.Symlink("\xfe", m.path("/etc/systemd/link")))
+	p := takeSnapshot(t, m)
+	if _, err := json.Marshal(p); err != nil || p.States[`/tmp/\xff`].Kind != setuidFile {
+		t.Errorf("%v: %v", err, p.States)
 	}
-	m.Limits.Files = 1 << 20
-	m.Limits.Time = 0
-	if p := takeSnapshot(t, m); len(p.LeftOut) != 1 {
-		t.Errorf("%q", p.LeftOut)
-	}
+}
+
+func FuzzStoreSettings(f *testing.F) {
+	f.Add(`{"data-root": "/srv/docker/"}`)
+	f.Add("[storage]\ngraphroot = '/srv/../x'\n")
+	f.Add("alice:4294967295:65536\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, path := range parseMovedStores(text) {
+			if !filepath.IsAbs(path) || strings.Contains(path, "/../") {
+				t.Errorf("%q names the store %q", text, path)
+			}
+		}
+		for _, r := range parseIDRanges(text) {
+			if r.first > 0 && (idRanges{r}).has(0) {
+				t.Errorf("%+v contains root", r)
+			}
+		}
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -95,38 +94,6 @@ func isBelowAny(path string, dirs []string) bool {
 
 func (s *stalls) stat(path string) (fs.FileInfo, error) {
 	return guarded(s, path, func() (fs.FileInfo, error) { return os.Stat(path) })
-}
-
-// walk is like filepath.WalkDir, but skips paths that hang.
-func (s *stalls) walk(top string, visit fs.WalkDirFunc) {
-	info, err := guarded(s, top, func() (fs.FileInfo, error) { return os.Lstat(top) })
-	if err == nil {
-		_ = s.walkEntry(top, fs.FileInfoToDirEntry(info), visit) // walkEntry's only error is fs.SkipAll
-	} else if !errors.Is(err, errStalled) && !errors.Is(err, unix.ENOTDIR) {
-		_ = visit(top, nil, err)
-	}
-}
-
-func (s *stalls) walkEntry(path string, d fs.DirEntry, visit fs.WalkDirFunc) error {
-	if err := visit(path, d, nil); errors.Is(err, fs.SkipDir) {
-		return nil
-	} else if err != nil || !d.IsDir() {
-		return err
-	}
-
-	entries, err := guarded(s, path, func() ([]fs.DirEntry, error) { return os.ReadDir(path) })
-	if err != nil && !errors.Is(err, errStalled) {
-		if err := visit(path, d, err); err != nil {
-			return err
-		}
-	}
-
-	for _, e := range entries {
-		if err := s.walkEntry(filepath.Join(path, e.Name()), e, visit); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // skipped returns the paths that the scan skipped because their file system hung. It also returns messages about them,

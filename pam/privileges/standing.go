@@ -43,9 +43,7 @@ type collector struct {
 // with an error.
 func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snapshot) ([]hostprivileges.Privilege, error) {
 	c := &collector{Machine: m, Configuration: d, privileged: map[string]string{}, stalls: stalls{limit: m.Limits.Stall}}
-	for _, path := range p.Skipped {
-		c.stalls.paths = append(c.stalls.paths, m.path(path))
-	}
+	c.stalls.paths = slices.Clone(p.hung)
 
 	var err error
 	if c.accounts, err = m.readAccounts(); err != nil {

@@ -11,6 +11,17 @@ import (
 // unknown fields, and a host may be downgraded to it while grants are open. Instead, State.Detail starts with text such
 // as "mode 0644 of 1000:1000". Only this file writes and parses that text, and its format must not change.
 
+// For the same reason, these facts are stored in fields that older releases know, in a form that they ignore.
+const (
+	// knowsContainers is a key of Snapshot.States in scans from 0.7.0 on. Its State has no Mark, so it is never a change.
+	knowsContainers = "knows containers"
+	// searchOnly ends a directory in Snapshot.Skipped that the search for programs did not finish. The watched paths
+	// below it were read.
+	searchOnly = "/"
+	// scanStopped begins the line of Snapshot.LeftOut about a scan that reached a limit.
+	scanStopped = "the scan stopped"
+)
+
 // String returns the mode and the owner in words. It leaves out root as the owner.
 func (a Access) String() string {
 	text := fmt.Sprintf("mode %04o", a.Mode)

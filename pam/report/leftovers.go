@@ -423,20 +423,7 @@ func (w *residueWatcher) changes(b baseline, after privileges.Scan, unknown erro
 		}
 		found = append(found, f)
 	}
-	return found, leftOut(before, after.Snapshot)
-}
-
-func leftOut(before, after privileges.Snapshot) []string {
-	var lines []string
-	for _, line := range after.LeftOut {
-		lines = append(lines, "left out: after: "+line)
-	}
-	for _, line := range before.LeftOut {
-		if !slices.Contains(after.LeftOut, line) {
-			lines = append(lines, "left out: before: "+line)
-		}
-	}
-	return lines
+	return found, after.Gaps(before)
 }
 
 // limitItems shortens items to what a report may hold. If some are left out, the last item says how many.
@@ -456,7 +443,6 @@ func (w *residueWatcher) saveSnapshot(found privileges.Scan) (snapshotRef, error
 	p := found.Snapshot
 	content := p
 	content.At = time.Time{}
-	content.LeftOut = nil
 	states, err := json.Marshal(content, json.Deterministic(true))
 	if err != nil {
 		return snapshotRef{}, err

@@ -37,10 +37,11 @@ type fileMachine struct {
 	requests map[broker.Stem]statement.Hash
 	root     string
 	broken   error
+	limits   privileges.Limits
 }
 
 func newFileMachine(t *testing.T) *fileMachine {
-	h := &fileMachine{Machine: hosttest.NewMachine(t, brokertest.New(t, nil)), root: t.TempDir(),
+	h := &fileMachine{Machine: hosttest.NewMachine(t, brokertest.New(t, nil)), root: t.TempDir(), limits: privileges.DefaultLimits(),
 		requests: map[broker.Stem]statement.Hash{}}
 	for path, text := range map[string]string{"etc/passwd": "root:x:0:0::/root:/bin/sh\n",
 		"etc/shadow": "root:*:1::::::\n", "etc/group": "docker:x:9:\n", "etc/gshadow": ""} {
@@ -61,7 +62,7 @@ func (h *fileMachine) look(ctx context.Context) (privileges.Scan, error) {
 	if h.broken != nil {
 		return privileges.Scan{}, h.broken
 	}
-	m := privileges.Machine{Root: h.root, Now: h.Clock.Wall, Limits: privileges.DefaultLimits(), Platform: configfiles.Debian()}
+	m := privileges.Machine{Root: h.root, Now: h.Clock.Wall, Limits: h.limits, Platform: configfiles.Debian()}
 	p, err := m.TakeSnapshot(ctx)
 	items, errStanding := m.StandingPrivileges(ctx, privileges.Configuration{EqualsRoot: func(g string) bool {
 		return g == "docker"
@@ -266,6 +267,34 @@ func TestStandingPrivilegesAreReportedOnChangeAndDaily(t *testing.T) {
 	}
 	h.plant("etc/group", "docker:x:9:alice,bob\n")
 	look(4)
+}
+
+func TestAStoppedScanIsReportedEvenInFullLists(t *testing.T) {
+	h := newFileMachine(t)
+	h.limits.Files = 1500
+	a := h.startAndLook()
+	stem := h.openGrant(a, "root", 300)
+	useGrant(a, stem)
+	members := "alice"
+	for n := range h.limits.Files {
+		h.plant(fmt.Sprint("var/crowded/", n), "")
+	}
+	for n := range statement.MaxItems {
+		h.plant(fmt.Sprint("etc/cron.d/", n), "")
+		members += fmt.Sprint(",user", n)
+	}
+	h.plant("etc/group", "docker:x:9:"+members+"\n")
+	h.Clock.Pass(301 * time.Second)
+	h.waitClosed(a, stem)
+	a.residue.compare(t.Context())
+
+	const stopped = "the scan stopped at its limit of files or time, and did not finish /var/crowded"
+	if got := h.reportedItems(statement.ResidueFound)[string(stem.Grant())]; !slices.Contains(got, "unknown: after: "+stopped) {
+		t.Errorf("changes: %q", got)
+	}
+	if got := h.reportedItems(statement.HostPrivileges)[""]; len(got) != statement.MaxItems || got[0] != "unknown: files: "+stopped {
+		t.Errorf("standing privileges: %q", got)
+	}
 }
 
 func TestItemsAreBounded(t *testing.T) {

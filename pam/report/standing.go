@@ -43,10 +43,16 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 		}
 		items = append(items, item.Item())
 	}
-	for _, why := range found.Failed {
-		unread := hostprivileges.Privilege{Kind: hostprivileges.KindUnknown, Subject: "inventory", Detail: why}
+	var unknown []string
+	addUnknown := func(subject, why string) {
 		texts = append(texts, why)
-		items = append(items, unread.Item())
+		unknown = append(unknown, hostprivileges.Privilege{Kind: hostprivileges.KindUnknown, Subject: subject, Detail: why}.Item())
+	}
+	if why := found.Snapshot.Stopped(); why != "" {
+		addUnknown("files", why)
+	}
+	for _, why := range found.Failed {
+		addUnknown("inventory", why)
 	}
 
 	if slices.Equal(texts, w.standing.Reported) && w.standing.At != 0 && now < w.standing.At.Add(statement.Day) &&
@@ -54,9 +60,10 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 		return
 	}
 
-	if len(items) > statement.MaxItems {
+	if len(unknown)+len(items) > statement.MaxItems {
 		items = hostprivileges.WorstFirst(items)
 	}
+	items = append(unknown, items...) // first, so that they are never cut
 	w.out.Put(statement.Report{What: statement.HostPrivileges, Service: "pim-hostd", At: now,
 		Items: limitItems(items)})
 	w.out.Flush()

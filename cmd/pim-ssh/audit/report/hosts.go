@@ -39,6 +39,7 @@ type fleet struct {
 	Enforcing, Observing, Silent []statement.HostName
 	Removed                      []statement.HostName // once for each removal, even if the host enrolled again
 	Interrupted                  []statement.HostName // enforcing hosts that stopped enforcing for part of the period
+	PartlyScanned                []statement.HostName // their last list of standing privileges is incomplete
 	Exceptions                   []*host
 	Others                       []statement.HostName
 }
@@ -131,6 +132,9 @@ func (p *page) addHosts() {
 		f.add(h)
 		for _, privilege := range h.privileges {
 			privileges[privilege]++
+			if hostprivileges.ParseItem(privilege).Kind == hostprivileges.KindUnknown {
+				f.PartlyScanned = appendNew(f.PartlyScanned, name)
+			}
 		}
 	}
 	p.Privileges = mostFrequent(privileges)

@@ -119,6 +119,15 @@ func TestADroppedHostHasNoStandingPrivilege(t *testing.T) {
 	}
 }
 
+func TestTheFirstPageSaysThatAScanStopped(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(statement.TimeOf(december))
+	log.Report("db1", statement.Report{What: statement.HostPrivileges, Items: []string{"unknown: files: the scan stopped"}})
+	log.Report("db1", statement.Report{What: statement.ResidueFound, Grant: "g-a", Items: []string{"unknown: after: the scan stopped"}})
+	_, page := pageOf(t, d, log)
+	wantText(t, page, "Incomplete checks for such changes: 1.", "The list of standing privileges is incomplete for db1")
+}
+
 func TestHostileTextStaysText(t *testing.T) {
 	c := brokertest.NewCompany(t, 1, statement.TimeOf(december).Add(-60*statement.Day), 90)
 	hostile := "</table><script>alert(1)</script><img/src=x>\u202e" + strings.Repeat("W", 120)

@@ -108,3 +108,10 @@ func TestCheckFailsForACloudAgentUntilItIsAccepted(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckFailsForAScanThatStopped(t *testing.T) {
+	p := parsePrivilege("unknown: files: the scan stopped", statement.Enforcing)
+	if (reported{privileges: []privilege{p}}).check() == nil {
+		t.Error("the check passes")
+	}
+}
