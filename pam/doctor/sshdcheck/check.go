@@ -22,7 +22,8 @@ func (h Host) ReadConfigs(servers sshd.Found) (worth []sshd.Server, found []find
 	for _, other := range servers.Others {
 		found = append(found, finding.New(finding.SSHDOfAnotherMake, other.Name,
 			other.Name+" (process "+other.PID+") lets people in without asking pim-ssh",
-			"stop it, or remove its package: "+h.Platform.Packages.Remove(other.Name)))
+			"check that OpenSSH lets you in, because this cuts off everybody who uses "+other.Name+"; then stop it, or remove its package: "+
+				h.Platform.Packages.Remove(other.Name)))
 	}
 	if servers.ProcessesErr != nil {
 		found = append(found, finding.CannotRead("/proc", servers.ProcessesErr)...)
@@ -36,7 +37,7 @@ func (h Host) ReadConfigs(servers sshd.Found) (worth []sshd.Server, found []find
 		all, err := sshd.ReadConfig(s.ConfigFile())
 		if err != nil {
 			found = append(found, finding.New(finding.SSHDUnread, s.String(), s.String()+": "+err.Error(),
-				"stop that sshd, or fix "+s.ConfigFile()))
+				"fix "+s.ConfigFile()+"; or stop that sshd, which cuts off everybody who logs in through it"))
 			continue
 		}
 		found = append(found, h.verifyCA(all)...)

@@ -92,7 +92,8 @@ func (h Host) verifyFirst(config string, all sshd.Config) []finding.Finding {
 	}
 	if !all.IncludesOurs() {
 		return []finding.Finding{finding.New(finding.SSHDNotIncluded, config, config+" does not include "+configfiles.SSHDDropIn,
-			"make this the first line of "+config+": Include /etc/ssh/sshd_config.d/*.conf")}
+			"to require grants there, which stops today's keys and passwords for roles' accounts, "+
+				"make this the first line of "+config+": Include /etc/ssh/sshd_config.d/*.conf")}
 	}
 
 	ours := map[string]string{}
