@@ -27,7 +27,7 @@ const (
 	KindAccepted   Kind = "accepted" // a doctor finding that the host's admin has marked as accepted
 	KindUnknown    Kind = "unknown"  // the host could not read something, or a report's line could not be parsed
 
-	KindCloudAgent    Kind = "cloud agent"          // lets a cloud's API run commands as root
+	KindCloudAgent    Kind = "cloud agent"          // a daemon through which a cloud or another remote service gives root
 	KindAcceptedAgent Kind = "accepted cloud agent" // a cloud agent that host.yaml accepts
 )
 

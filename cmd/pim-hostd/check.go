@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 )
 
@@ -28,7 +29,13 @@ func runCheck(ctx context.Context, asJSON bool) error {
 	if !enforce.Enforcing() {
 		trial = tryEnforce(ctx, checkTrialFlag)
 	}
-	v := doctor.Judge(ctx, hostState(), trial)
+	state := hostState()
+	v := doctor.Judge(ctx, state, trial)
+	for _, f := range cloudAgentFindings(ctx, state.Accept) {
+		if !f.Accepted {
+			v.Warnings = append(v.Warnings, f)
+		}
+	}
 
 	var err error
 	if asJSON {
@@ -57,7 +64,9 @@ func printVerdict(w io.Writer, v doctor.Verdict, enforcing bool) error {
 		fmt.Fprintf(&b, "  %s: %s\n", c.Where, c.What)
 	}
 	for _, f := range v.Warnings {
-		b.WriteString("warning: ")
+		if f.Kind != finding.Warning { // printFinding labels those itself
+			b.WriteString("warning: ")
+		}
 		printFinding(&b, f)
 	}
 	for _, f := range v.Findings {

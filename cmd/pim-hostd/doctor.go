@@ -126,14 +126,18 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 				"the agent cannot start, because this host was enrolled with a different machine-id", storage.ReplaceHint))
 		}
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
-		// Report any cloud provider's agent, through which the provider's API can run commands as root. Only a full
-		// doctor run reports this. pim-hostd's periodic checks skip it, because the finding would mark the host as not
-		// ready.
-		for _, agent := range thisMachine().CloudAgents() {
-			r.Findings = append(r.Findings, agent.Finding(p.Accept))
-		}
+		r.Findings = append(r.Findings, cloudAgentFindings(ctx, p.Accept)...)
 	}
 	return r, err
+}
+
+// cloudAgentFindings warns about each daemon through which a remote service gives root. The agent's periodic checks
+// leave these out, because a finding would mark the host as not ready.
+func cloudAgentFindings(ctx context.Context, accept []string) (found []finding.Finding) {
+	for _, agent := range thisMachine().CloudAgents(ctx) {
+		found = append(found, agent.Finding(accept))
+	}
+	return found
 }
 
 // hostState returns the state of this machine, enrolled or not.

@@ -12,10 +12,12 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/privileges"
@@ -35,6 +37,7 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, befo
 	f.printRefused(w, "from now on", before)
 	f.printUnlistedLogins(ctx, w, "from now on")
 	f.printCrontabs(w, "from now on")
+	f.printSSMUser(ctx, w, "from now on")
 	f.printWaysToRoot(ctx, w)
 
 	fmt.Fprintln(w, "\nif you are locked out:")
@@ -79,6 +82,18 @@ func (f hostPlan) printCrontabs(w io.Writer, when string) {
 	}
 }
 
+// printSSMUser warns that Session Manager's shell loses its sudo rule. It goes by the agent, because the agent creates
+// the account and the rule only at the first session, which may be the one in an emergency.
+func (f hostPlan) printSSMUser(ctx context.Context, w io.Writer, when string) {
+	isSSM := func(a privileges.CloudAgent) bool { return a.Name == privileges.SSMAgent }
+	isKept := func(e configfiles.Exempt) bool { return e.Account == "ssm-user" && e.KeepsSudoers }
+	if slices.ContainsFunc(thisMachine().CloudAgents(ctx), isSSM) && !slices.ContainsFunc(f.plan.Exempt, isKept) {
+		fmt.Fprintf(w, "sudo refuses ssm-user %s, so a shell from AWS Session Manager cannot become root\n"+
+			"  to keep that way back in, though only while pim-hostd runs, merge into %s: "+
+			"exempt: [{account: ssm-user, keep_sudoers: true}]\n", when, configFileHint)
+	}
+}
+
 // printWaysToRoot lists the ways in which someone can still become root without a grant. It leaves out the exemptions
 // in host.yaml. It also leaves out setuid programs, because searching the disks for them can take minutes.
 func (f hostPlan) printWaysToRoot(ctx context.Context, w io.Writer) {
@@ -87,15 +102,21 @@ func (f hostPlan) printWaysToRoot(ctx context.Context, w io.Writer) {
 	found, err := m.StandingPrivileges(ctx, configurationOf(f.plan.Exempt, f.plan.Accept), privileges.Snapshot{})
 	list := ""
 	for _, p := range found {
-		if removal := m.HowToRemove(p); removal != "" {
-			list += fmt.Sprintf("  %s\n    to remove it: %s\n", p, text.Printable(removal))
+		switch removal := text.Printable(m.HowToRemove(ctx, p)); {
+		case removal == "":
+		case p.Kind == hostprivileges.KindCloudAgent:
+			list += fmt.Sprintf("  %s\n    try: %s\n    to accept it, merge into %s: accept: [\"%s %s\"]\n", p, removal,
+				configFileHint, finding.CloudAgent, p.Subject)
+		default:
+			list += fmt.Sprintf("  %s\n    to remove it: %s\n", p, removal)
 		}
 	}
 	if err != nil {
 		list += "  perhaps more, because the scan failed: " + text.Printable(err.Error()) + "\n"
 	}
 	if list != "" {
-		fmt.Fprint(w, "\nthese still give root without a grant (for a full scan: pim-hostd standing):\n", list)
+		fmt.Fprint(w, "\nthese still give root without a grant; the list has only the ways that pim-ssh knows "+
+			"(for a full scan: pim-hostd standing):\n", list)
 	}
 }
 

@@ -153,7 +153,9 @@ func configurationOf(exempt []configfiles.Exempt, accept []string) privileges.Co
 	d := privileges.Configuration{Enforcing: enforce.Enforcing(), BreakGlass: []string{string(policy.BreakglassAccount)},
 		Accept: accept,
 		EqualsRoot: func(group string) bool {
-			return policy.RootEquivalent(policy.UnixGroup(group)) != ""
+			// polkit allows the members of empower everything, and those of microk8s can start privileged pods. The
+			// policy's list cannot have them, because a signed policy with a role that gives them would become invalid.
+			return policy.RootEquivalent(policy.UnixGroup(group)) != "" || group == "empower" || group == "microk8s"
 		}}
 	for _, e := range exempt {
 		d.Exempt = append(d.Exempt, string(e.Account))

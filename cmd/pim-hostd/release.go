@@ -29,6 +29,7 @@ func observeHere(ctx context.Context) error {
 		f.printRefused(stdout, "after enforce", readHostUse(ctx))
 		f.printUnlistedLogins(ctx, stdout, "after enforce")
 		f.printCrontabs(stdout, "after enforce")
+		f.printSSMUser(ctx, stdout, "after enforce")
 		printUserServices(stdout, "enforce would refuse", f.plan)
 		fmt.Fprintln(stdout, "to check whether enforce would work on this host, run: pim-hostd doctor")
 	}

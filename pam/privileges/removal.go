@@ -1,6 +1,7 @@
 package privileges
 
 import (
+	"context"
 	"slices"
 
 	"pim-ssh/broker/hostprivileges"
@@ -13,7 +14,7 @@ import (
 // It returns "" if the privilege has no effect while the host enforces, or if host.yaml allows it on purpose. It also
 // returns "" if p is only a way to log in, such as a key, and a separate entry lists what makes that account
 // privileged.
-func (m Machine) HowToRemove(p hostprivileges.Privilege) string {
+func (m Machine) HowToRemove(ctx context.Context, p hostprivileges.Privilege) string {
 	accounts, _ := m.readAccounts() // ignore read errors, because the scan that found p already reported them
 	groups, _ := m.readGroups()
 	account, isLocal := system.Passwd(accounts).Find(p.Subject)
@@ -31,14 +32,14 @@ func (m Machine) HowToRemove(p hostprivileges.Privilege) string {
 	case hostprivileges.KindPolkitRule:
 		return "rm " + subject
 	case hostprivileges.KindCloudAgent:
-		for _, agent := range m.CloudAgents() {
+		for _, agent := range m.CloudAgents(ctx) {
 			if agent.Name == p.Subject {
 				return agent.Finding(nil).Next
 			}
 		}
 	case hostprivileges.KindKey, hostprivileges.KindPassword, hostprivileges.KindCA, hostprivileges.KindLogin:
 		if isLocal && account.UID == 0 && !slices.Contains(m.GrantOnly, "root") {
-			return "give this host a role with accounts: [root]"
+			return "give this host a role with accounts: [root]; after that, only a grant or an exempt key logs in as root over ssh"
 		}
 	}
 	return ""

@@ -54,7 +54,7 @@ func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snap
 	c.addGroups()
 	c.addSudoRules(ctx)
 	c.addPolkitRules()
-	c.addCloudAgents()
+	c.addCloudAgents(ctx)
 	c.addKeysAndPasswords(ctx)
 	c.addUnpackaged(ctx, p)
 
