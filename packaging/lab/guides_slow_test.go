@@ -215,6 +215,7 @@ func (r *guideReader) followBastion(t *testing.T, debs map[string]string) {
 			r.As(t, "mallory", "install", "-D", "-m", "600", "-t", "bg", "c1", "c2").Want(t, 0)
 			follow()
 		},
+		tunnelSection: func(*testing.T, func()) {}, // TestCloudAgentsAndTunnels follows it, once for each tunnel
 		"Reach the brokers": func(t *testing.T, follow func()) {
 			for _, broker := range []string{"b1", "b2", "b3"} {
 				r.CutTo(t, "desk", broker)

@@ -4,6 +4,7 @@
 #   sh via YOU@BASTION -i KEY -i KEY SERVER    use your own login on the bastion
 #   sh via BASTION -i KEY -i KEY SERVER        use the custodians' keys there too (BASTION must be in the kit)
 #
+# In the second form, -o ProxyCommand=COMMAND says how to reach the bastion.
 # The keys stay on this computer, and ssh checks the server's own key.
 if [ $# -lt 2 ]; then
   echo "usage: sh via [YOU@]BASTION -i KEY -i KEY SERVER" >&2
@@ -23,7 +24,7 @@ case $bastion in
     before=
     for word; do
       case "$before $word" in
-        "-i "* | "-o IdentityAgent="*) proxy="$proxy $before $(quoted "$word")" ;;
+        "-i "* | "-o IdentityAgent="* | "-o ProxyCommand="*) proxy="$proxy $before $(quoted "$word")" ;;
       esac
       before=$word
     done
