@@ -164,6 +164,9 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 		if why == "" {
 			continue
 		}
+		if w.isPodmanHelper(pid, uid) { // only the report of changes left behind omits these
+			continue
+		}
 		command := w.command(s)
 		items = append(items, fmt.Sprintf("planted: process %d: %s, uid %d, in %s, %s", pid,
 			hostprivileges.Escape(text.Shorten(command, shortCommand)), uid, hostprivileges.Escape(group), why))
