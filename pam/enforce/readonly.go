@@ -3,11 +3,11 @@ package enforce
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
 )
 
 // makeMountsReadOnly makes every mount of this mount namespace private and read-only.
@@ -22,14 +22,14 @@ func makeMountsReadOnly() error {
 		return fmt.Errorf("cannot make mounts private: %w", err)
 	}
 
-	table, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := system.Mounts()
 	if err != nil {
 		return err
 	}
-	for _, m := range parseMounts(string(table)) {
-		err := unix.Mount("", m.point, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|m.flags, "")
+	for _, m := range mounts {
+		err := unix.Mount("", m.Point, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|m.Flags, "")
 		if err != nil && !slices.ContainsFunc(unreachable, func(e error) bool { return errors.Is(err, e) }) {
-			return fmt.Errorf("cannot make %s read-only: %w", m.point, err)
+			return fmt.Errorf("cannot make %s read-only: %w", m.Point, err)
 		}
 	}
 	return nil
@@ -38,30 +38,3 @@ func makeMountsReadOnly() error {
 // unreachable lists the errors for a mount that we cannot reach by any path, because another mount covers it, it is
 // another user's FUSE mount, or its server is gone.
 var unreachable = []error{unix.ENOENT, unix.ENOTDIR, unix.EINVAL, unix.EACCES, unix.ESTALE, unix.ENOTCONN}
-
-type mount struct {
-	point string
-	flags uintptr // the flags that a remount clears unless they are passed again
-}
-
-var mountFlags = map[string]uintptr{"nosuid": unix.MS_NOSUID, "nodev": unix.MS_NODEV, "noexec": unix.MS_NOEXEC,
-	"nosymfollow": unix.MS_NOSYMFOLLOW}
-
-// parseMounts reads /proc/PID/mountinfo.
-func parseMounts(table string) []mount {
-	var mounts []mount
-	for line := range strings.Lines(table) {
-		fields := strings.Split(line, " ")
-		if len(fields) < 6 {
-			continue
-		}
-		m := mount{point: unescapeMountPoint.Replace(fields[4])}
-		for option := range strings.SplitSeq(fields[5], ",") {
-			m.flags |= mountFlags[option]
-		}
-		mounts = append(mounts, m)
-	}
-	return mounts
-}
-
-var unescapeMountPoint = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)

@@ -119,7 +119,8 @@ func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 	skipped, lines := s.skipped()
 	if len(s.stoppedIn) > 0 {
 		where := strings.Join(slices.Compact(slices.Sorted(slices.Values(s.stoppedIn))), ", ")
-		lines = slices.Insert(lines, 0, scanStopped+" at its limit of files or time, and did not finish "+hostprivileges.Escape(where))
+		lines = slices.Insert(lines, 0, scanStopped+" at its limit of files or time; remove files, or mount with nosuid,nodev "+
+			"what it did not finish: "+hostprivileges.Escape(where))
 	}
 	return Snapshot{At: m.Now().UTC().Truncate(time.Second), States: s.states, LeftOut: append(lines, s.leftOut...),
 		Homes: homes, Skipped: append(skipped, s.unreached...), hung: s.stalls.paths}, nil

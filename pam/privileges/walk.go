@@ -9,6 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
 )
 
 // turnFiles is how many files a directory and everything below it may use up before its next sibling gets a turn.
@@ -145,7 +149,23 @@ func (s *scanner) noteUnfinished(trees []*directory, suffix string) {
 			s.unreached = append(s.unreached, s.machinePath(path)+suffix)
 		}
 		for _, path := range tree.unfinished(3) {
-			s.stoppedIn = append(s.stoppedIn, s.machinePath(path))
+			if suffix != searchOnly || s.canGivePrivileges(path) {
+				s.stoppedIn = append(s.stoppedIn, s.machinePath(path))
+			}
 		}
 	}
+}
+
+// canGivePrivileges reports whether a setuid bit, a capability or a device would work anywhere below a directory. None
+// does on a mount with nosuid and nodev, so that is how a host with very many files gets a complete scan.
+func (s *scanner) canGivePrivileges(dir string) bool {
+	const inert = unix.MS_NOSUID | unix.MS_NODEV // statfs uses the same bits
+	own, err := guarded(&s.stalls, dir, func() (st unix.Statfs_t, err error) {
+		err = unix.Statfs(dir, &st)
+		return st, err
+	})
+	mounts, unlisted := system.Mounts()
+	return err != nil || unlisted != nil || own.Flags&inert != inert || slices.ContainsFunc(mounts, func(m system.Mount) bool {
+		return isBelowAny(m.Point, []string{dir}) && m.Flags&inert != inert
+	})
 }

@@ -10,6 +10,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/hosttest/mounttest"
 )
 
 // crowd fills a directory with n names for one file. The format gets the name's number.
@@ -44,7 +47,7 @@ func TestACrowdedDirectoryStarvesNoOther(t *testing.T) {
 			if diff := cmp.Diff(want, lines(Scan{Snapshot: after}.Since(before))); diff != "" {
 				t.Error(diff)
 			}
-			if !strings.HasSuffix(after.Stopped(), "did not finish "+where) {
+			if !strings.HasSuffix(after.Stopped(), "did not finish: "+where) {
 				t.Errorf("left out: %q", after.LeftOut)
 			}
 		})
@@ -86,5 +89,28 @@ func TestTheLineAboutAStoppedScanSurvivesOtherLines(t *testing.T) {
 	crowd(t, m, "/tmp/%d", m.Limits.Files)
 	if p := takeSnapshot(t, m); len(p.LeftOut) != maxLeftOut+1 || !strings.HasSuffix(p.Stopped(), " /tmp") {
 		t.Errorf("%q", p.LeftOut)
+	}
+}
+
+func TestAScanNeedNotFinishWhereNoFileGivesPrivileges(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m := testMachine(t)
+	m.Limits.Files = 600
+	mount := func(dir string, flags uintptr) {
+		must(t, os.MkdirAll(m.path(dir), 0o755))
+		must(t, unix.Mount("test", m.path(dir), "tmpfs", flags, ""))
+		t.Cleanup(func() { must(t, unix.Unmount(m.path(dir), 0)) })
+	}
+	mount("/srv/data", unix.MS_NOSUID|unix.MS_NODEV)
+	crowd(t, m, "/srv/data/%d", 1000)
+	if stopped := takeSnapshot(t, m).Stopped(); stopped != "" {
+		t.Errorf("on a mount with nosuid and nodev: %s", stopped)
+	}
+
+	mount("/srv/data/other", unix.MS_NOSUID)
+	if stopped := takeSnapshot(t, m).Stopped(); !strings.HasSuffix(stopped, " /srv/data") {
+		t.Errorf("with a mount below it that allows devices: got %q", stopped)
 	}
 }

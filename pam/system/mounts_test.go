@@ -1,6 +1,4 @@
-//go:build root
-
-package enforce
+package system
 
 import (
 	"fmt"
@@ -17,7 +15,7 @@ func FuzzParseMounts(f *testing.F) {
 	f.Fuzz(func(t *testing.T, point string) {
 		escaped := strings.NewReplacer(" ", `\040`, "\t", `\011`, "\n", `\012`, `\`, `\134`).Replace(point)
 		got := parseMounts(fmt.Sprintf("36 35 98:0 / %s rw,nosuid,noexec,relatime - fuse x rw,nodev\n", escaped))
-		if want := []mount{{point, unix.MS_NOSUID | unix.MS_NOEXEC}}; !slices.Equal(got, want) {
+		if want := []Mount{{point, unix.MS_NOSUID | unix.MS_NOEXEC}}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})
