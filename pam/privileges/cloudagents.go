@@ -49,14 +49,14 @@ var cloudAgents = []CloudAgent{{
 	control:   "has permissions such as Microsoft.HybridCompute/machines/runCommands/write and extensions/write",
 	alsoStops: "Azure's updates, machine configuration and the management of all extensions",
 	units:     []string{"extd", "gcad"},
-	isOff:     arcIsLockedDown,
 }, {
 	Name:    "google-guest-agent",
 	what:    "Google's startup scripts" + runsAsRoot,
 	control: "has permissions such as compute.instances.setMetadata and compute.projects.setCommonInstanceMetadata",
-	alsoStops: "Google's forwarded routes (load balancers and alias IPs) and the ssh keys in metadata, " +
+	alsoStops: "Google's forwarded routes (load balancers and alias IPs) and updates to the ssh keys from metadata, " +
 		"and may run the shutdown script",
-	units: []string{"google-guest-agent", "google-guest-agent-manager", "google-startup-scripts", "google-shutdown-scripts"},
+	units: []string{"google-guest-agent", "google-guest-agent-manager", "google-guest-compat-manager",
+		"google-startup-scripts", "google-shutdown-scripts"},
 }, {
 	Name:      "google-osconfig-agent",
 	what:      "Google's VM Manager" + runsAsRoot,
@@ -84,14 +84,13 @@ var cloudAgents = []CloudAgent{{
 	control:   "can publish commands on the Salt master",
 	alsoStops: "all of Salt's states and scheduled jobs on this host",
 	units:     []string{"salt-minion"},
-	isOff:     saltGivesNoRoot,
 }, {
 	Name:      "landscape-client",
 	what:      "Landscape" + runsAsRoot,
 	control:   "can manage this computer's scripts, packages and users in Landscape",
 	alsoStops: "Landscape's updates and monitoring",
 	units:     []string{"landscape-client"},
-	isOff:     landscapeManagesNothing,
+	isOff:     landscapeOnlyMonitors,
 }, {
 	Name:      "qemu-guest-agent",
 	what:      "The hypervisor can run commands as root, or set root's password, through the QEMU guest agent",
@@ -99,7 +98,6 @@ var cloudAgents = []CloudAgent{{
 	turnOff:   "systemctl mask --now qemu-guest-agent", // udev would start a unit that is only disabled
 	alsoStops: "the provider's password resets, and the freezing of file systems for snapshots and backups",
 	units:     []string{"qemu-guest-agent"},
-	isOff:     qemuBlocksRoot,
 }}
 
 // CloudAgents returns the agents that run on this machine or start at boot, and can give root. It goes by systemd's

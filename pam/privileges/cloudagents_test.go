@@ -19,6 +19,7 @@ func TestCloudAgentsAreFoundByTheirUnits(t *testing.T) {
 		running + "azure.slice/waagent.service/cgroup.procs":                                                   "waagent", // masking does not stop it
 		running + "user.slice/user-1000.slice/user@1000.service/app.slice/waagent.service/cgroup.procs":        "",
 		enabled + "google-startup-scripts.service":                                                             "google-guest-agent",
+		enabled + "google-guest-compat-manager.service":                                                        "google-guest-agent",
 		enabled + "google-osconfig-agent.service":                                                              "google-osconfig-agent",
 		enabled + "gcad.service":                                                                               "azure-arc",
 		running + "system.slice/qemu-guest-agent.service/cgroup.procs":                                         "qemu-guest-agent",
@@ -69,11 +70,8 @@ const (
 	withSSH            = `{"ControlURL": "https://controlplane.tailscale.com", "RunSSH": true, "WantRunning": true}`
 	withoutSSH         = `{"ControlURL": "https://controlplane.tailscale.com", "RunSSH": false, "WantRunning": true}`
 	encryptedState     = `{"key": {"Private": "AA==", "Public": "AA=="}, "nonce": "AA==", "data": "AA=="}`
-	arcConfig          = "/var/opt/azcmagent/localconfig.json"
 	landscapeConfig    = "/etc/landscape/client.conf"
 	landscapeAccount   = "[client]\naccount_name = standalone\ncomputer_title = db1\n"
-	qemuConfig         = "/etc/qemu/qemu-ga.conf"
-	qemuSysconfig      = "/etc/sysconfig/qemu-ga"
 )
 
 func tailscaleAnswers(prefs string) string {
@@ -89,13 +87,10 @@ var agentSettings = map[string]struct {
 	"Azure without extensions": {"waagent", "off", []string{"/etc/waagent.conf", "Extensions.Enabled=N # no\n"}},
 	"Azure's last line wins":   {"waagent", "on", []string{"/etc/waagent.conf", "Extensions.Enabled=n\n Extensions.Enabled = y\n"}},
 	"Azure ignores no":         {"waagent", "on", []string{"/etc/waagent.conf", "Extensions.Enabled=no\n"}},
+	"Azure ignores a colon":    {"waagent", "on", []string{"/etc/waagent.conf", "Extensions.Enabled: n\n"}},
+	"Azure ignores 'n'":        {"waagent", "on", []string{"/etc/waagent.conf", "Extensions.Enabled='n'\n"}},
+	"Azure reads past a tab":   {"waagent", "on", []string{"/etc/waagent.conf", "Extensions.Enabled=n\n\tExtensions.Enabled=y\n"}},
 	"Azure, not a file":        {"waagent", "unreadable", []string{"/etc/waagent.conf/x", ""}},
-
-	"Arc's default":          {"extd", "on", nil},
-	"Arc without extensions": {"extd", "on", []string{arcConfig, `{"extensions.enabled": "false"}`}},
-	"Arc locked down":        {"extd", "off", []string{arcConfig, `{"extensions.enabled": "false", "guestconfiguration.enabled": false}`}},
-	"Arc only monitors":      {"extd", "off", []string{arcConfig, `{"config.mode": "monitor", "incomingconnections.ports": []}`}},
-	"Arc, cut off":           {"extd", "unreadable", []string{arcConfig, `{"config.mode": "monitor"`}},
 
 	"Tailscale SSH in the current profile": {"tailscaled", "on", []string{tailscaleStateFile,
 		tailscaleState("_current-profile", "profile-a1b2", "profile-a1b2", withSSH, "profile-c3d4", withoutSSH)}},
@@ -122,23 +117,13 @@ var agentSettings = map[string]struct {
 	"Teleport, a boolean": {"teleport", "off", []string{"/etc/teleport.yaml", "ssh_service: {enabled: false}\n"}},
 	"Teleport, not YAML":  {"teleport", "unreadable", []string{"/etc/teleport.yaml", "ssh_service: [\n"}},
 
-	"Salt's default":        {"salt-minion", "on", []string{"/etc/salt/minion", "master: salt\n#user: salt\nmysql:\n  user: app\n"}},
-	"Salt without a master": {"salt-minion", "off", []string{"/etc/salt/minion.d/a.conf", "master_type: disable\n"}},
-	"Salt as another user":  {"salt-minion", "off", []string{"/etc/salt/minion", "user: salt\n"}},
-	"Salt as root again":    {"salt-minion", "on", []string{"/etc/salt/minion", "user: salt", "/etc/salt/minion.d/a.conf", "user: 'root'\n"}},
+	"Landscape":                    {"landscape-client", "on", []string{landscapeConfig, landscapeAccount}},
+	"Landscape only monitors":      {"landscape-client", "off", []string{landscapeConfig, landscapeAccount + "monitor_only = True\n"}},
+	"Landscape registered earlier": {"landscape-client", "on", []string{landscapeConfig, "[client]\nlog_level = info\n"}},
+	"Landscape, not a file":        {"landscape-client", "unreadable", []string{landscapeConfig + "/x", ""}},
 
-	"Landscape":                {"landscape-client", "on", []string{landscapeConfig, landscapeAccount}},
-	"Landscape only monitors":  {"landscape-client", "off", []string{landscapeConfig, landscapeAccount + "monitor_only = True\n"}},
-	"Landscape not registered": {"landscape-client", "off", []string{landscapeConfig, "[client]\nlog_level = info\n"}},
-	"Landscape, not a file":    {"landscape-client", "unreadable", []string{landscapeConfig + "/x", ""}},
-
-	"QEMU on Debian": {"qemu-guest-agent", "on", nil},
-	"QEMU on RHEL 8": {"qemu-guest-agent", "on", []string{qemuSysconfig, "BLACKLIST_RPC=guest-file-open,guest-exec,guest-exec-status\n"}},
-	"QEMU on RHEL 9": {"qemu-guest-agent", "on", []string{qemuSysconfig, `FILTER_RPC_ARGS="--allow-rpcs=guest-ping,guest-set-user-password"`}},
-	"QEMU allows only backups": {"qemu-guest-agent", "off", []string{qemuSysconfig,
-		"# FILTER_RPC_ARGS=\"--allow-rpcs=guest-exec\"\nFILTER_RPC_ARGS=\"--allow-rpcs=guest-ping,guest-fsfreeze-freeze\"\n"}},
-	"QEMU blocks all four": {"qemu-guest-agent", "off", []string{qemuConfig,
-		"[general]\nblock-rpcs = guest-exec,guest-file-open,guest-set-user-password,guest-ssh-add-authorized-keys\n"}},
+	"Salt as a user with sudo":  {"salt-minion", "on", []string{"/etc/salt/minion", "user: salt\nsudo_user: root\n"}},
+	"QEMU 7 ignores allow-rpcs": {"qemu-guest-agent", "on", []string{"/etc/qemu/qemu-ga.conf", "[general]\nallow-rpcs=guest-ping\n"}},
 }
 
 func TestCloudAgentsCountOnlyIfTheyGiveRoot(t *testing.T) {

@@ -5,8 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"regexp"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -16,58 +15,43 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// This file reads the settings with which each CloudAgent can be kept from giving root. A setting that is missing, or
-// that we do not understand, leaves the agent on.
+// This file reads the settings that keep a CloudAgent from giving root. A setting that is missing, or that we do not
+// understand, leaves the agent on. Three agents are always on: a Salt minion's files can include others, and its user
+// may have sudo; the keys that QEMU's agent obeys depend on its version and its unit; and we do not know how Azure Arc
+// stores its settings.
 
-// readSettings joins the files that match the patterns, in order. No file needs to exist.
-func (m Machine) readSettings(patterns ...string) (string, error) {
-	var all []string
-	for _, pattern := range patterns {
-		paths, _ := filepath.Glob(m.path(pattern)) // the patterns are valid
-		for _, path := range paths {
-			text, _, err := m.readLimited(path)
-			if err != nil {
-				return "", err
-			}
-			all = append(all, string(text))
+// readSettings returns the content of a file, or nothing if it does not exist.
+func (m Machine) readSettings(path string) ([]byte, error) {
+	text, _, err := m.readLimited(m.path(path))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return text, err
+}
+
+// hasSetting reports whether the last line "key=value # comment" for key in a file has the value want, in any case.
+func (m Machine) hasSetting(path, key, want string) (bool, error) {
+	settings, err := m.readSettings(path)
+	var last string
+	for line := range strings.Lines(string(settings)) {
+		name, value, ok := strings.Cut(line, "=")
+		if ok && strings.TrimSpace(name) == key {
+			last, _, _ = strings.Cut(value, "#")
 		}
 	}
-	return strings.Join(all, "\n"), nil
+	return strings.EqualFold(strings.TrimSpace(last), want), err
 }
 
-// valuesOf returns the values, in lower case, of all lines "KEY=VALUE" or "KEY: VALUE". key is a regular expression.
-func valuesOf(settings, key string) (values []string) {
-	line := regexp.MustCompile(`(?m)^(?:` + key + `)[ \t]*[=:][ \t"']*([^\s"'#]*)`)
-	for _, match := range line.FindAllStringSubmatch(settings, -1) {
-		values = append(values, strings.ToLower(match[1]))
-	}
-	return values
-}
-
-// lastValueOf returns the last of valuesOf, or "".
-func lastValueOf(settings, key string) (last string) {
-	for _, value := range valuesOf(settings, key) {
-		last = value
-	}
-	return last
-}
-
+// azureExtensionsAreOff reports whether Run Command is off. Azure can still have the agent create an account with a sudo
+// rule, but that account goes through PAM and sudo like any other.
 func azureExtensionsAreOff(_ context.Context, m Machine) (bool, error) {
-	settings, err := m.readSettings("/etc/waagent.conf")
-	return lastValueOf(settings, ` *Extensions\.Enabled`) == "n", err
+	return m.hasSetting("/etc/waagent.conf", "Extensions.Enabled", "n")
 }
 
-// arcIsLockedDown requires that machine configuration is off as well as extensions, because both run scripts as root.
-func arcIsLockedDown(_ context.Context, m Machine) (bool, error) {
-	settings, err := m.readSettings("/var/opt/azcmagent/localconfig.json")
-	var config map[string]any
-	err = errors.Join(err, json.Unmarshal([]byte(cmp.Or(settings, "{}")), &config))
-	return config["config.mode"] == "monitor" ||
-		(isNo(config["extensions.enabled"]) && isNo(config["guestconfiguration.enabled"])), err
-}
-
-func isNo(value any) bool {
-	return slices.Contains([]string{"false", "no", "n", "off", "0"}, strings.ToLower(fmt.Sprint(value)))
+// landscapeOnlyMonitors reports whether the client runs without its manager, the daemon that acts as root. Turning off
+// scripts is not enough, because the manager also installs packages from sources of Landscape's choice.
+func landscapeOnlyMonitors(_ context.Context, m Machine) (bool, error) {
+	return m.hasSetting("/etc/landscape/client.conf", "monitor_only", "true")
 }
 
 // tailscaleSSHIsOff goes by the current profile. No other profile accepts logins, and "tailscale set" changes no other.
@@ -86,7 +70,7 @@ func tailscaleSSHIsOff(ctx context.Context, m Machine) (bool, error) {
 func (m Machine) savedTailscalePrefs() ([]byte, error) {
 	settings, err := m.readSettings("/var/lib/tailscale/tailscaled.state")
 	var state map[string][]byte
-	if err := errors.Join(err, json.Unmarshal([]byte(settings), &state)); err != nil {
+	if err := errors.Join(err, json.Unmarshal(settings, &state)); err != nil {
 		return nil, err
 	}
 
@@ -101,35 +85,8 @@ func (m Machine) savedTailscalePrefs() ([]byte, error) {
 func teleportSSHIsOff(_ context.Context, m Machine) (bool, error) {
 	settings, err := m.readSettings("/etc/teleport.yaml")
 	var config map[string]any
-	err = errors.Join(err, yamlfile.Decode("teleport.yaml", []byte(settings), nil, &config))
+	err = errors.Join(err, yamlfile.Decode("teleport.yaml", settings, nil, &config))
 	service, _ := config["ssh_service"].(map[string]any)
-	return isNo(service["enabled"]), err
-}
-
-// saltGivesNoRoot reports whether the minion has no master, or runs as another user. That user's sudo rules, if any, are
-// listed separately.
-func saltGivesNoRoot(_ context.Context, m Machine) (bool, error) {
-	settings, err := m.readSettings("/etc/salt/minion", "/etc/salt/minion.d/*.conf")
-	return lastValueOf(settings, "master_type") == "disable" || cmp.Or(lastValueOf(settings, "user"), "root") != "root", err
-}
-
-// landscapeManagesNothing reports whether the client only monitors, or has no account to register with. Turning off
-// scripts is not enough, because Landscape also installs packages from sources of its choice.
-func landscapeManagesNothing(_ context.Context, m Machine) (bool, error) {
-	settings, err := m.readSettings("/etc/landscape/client.conf")
-	return lastValueOf(settings, "monitor_only") == "true" || lastValueOf(settings, "account_name") == "", err
-}
-
-// qemuBlocksRoot reports whether every command that gives root is blocked. RHEL blocks only the first two by default.
-func qemuBlocksRoot(_ context.Context, m Machine) (bool, error) {
-	settings, err := m.readSettings("/etc/qemu/qemu-ga.conf", "/etc/sysconfig/qemu-ga")
-	list := func(key string) []string { return strings.Split(strings.Join(valuesOf(settings, key), ","), ",") }
-	allowed := list(`(?:FILTER_RPC_ARGS="--)?allow-rpcs`)
-	blocked := list(`(?:FILTER_RPC_ARGS="--)?block-rpcs|blacklist|BLACKLIST_RPC|BLOCK_RPCS`)
-	for _, command := range []string{"guest-exec", "guest-file-open", "guest-set-user-password", "guest-ssh-add-authorized-keys"} {
-		if (allowed[0] == "" || slices.Contains(allowed, command)) && !slices.Contains(blocked, command) {
-			return false, err
-		}
-	}
-	return true, err
+	enabled := strings.ToLower(fmt.Sprint(service["enabled"]))
+	return slices.Contains([]string{"false", "no", "n", "off", "0"}, enabled), err
 }
