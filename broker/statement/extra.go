@@ -50,23 +50,37 @@ func (e Extra) check() error {
 	return nil
 }
 
-// endExtra is the JSON structure of the Extra field in a GrantEnded report.
+// endExtra is the JSON structure of the Extra field in a GrantEnded report. Its fields are in canonical order.
 type endExtra struct {
-	Notes []string `json:"notes"` // human-readable text
+	Notes    []string `json:"notes"`              // human-readable text
+	WorkLeft bool     `json:"work_left,omitzero"` // the notes say that work from the grant may continue, unrecorded
 }
 
 // NotesExtra returns the Extra for a GrantEnded report with these notes.
-func NotesExtra(notes []string) Extra {
-	data, err := json.Marshal(endExtra{notes})
-	if len(notes) == 0 || err != nil || Extra(data).check() != nil { // omit bad notes, so the report stays valid
-		return ""
+func NotesExtra(notes []string) Extra { return endExtra{Notes: notes}.encode() }
+
+// WorkLeftExtra is like NotesExtra, for notes that say that work from the grant may continue.
+func WorkLeftExtra(notes []string) Extra { return endExtra{notes, true}.encode() }
+
+// encode omits the last notes if they are too long or not valid text, so that the report stays valid.
+func (e endExtra) encode() Extra {
+	for ; len(e.Notes) > 0; e.Notes = e.Notes[:len(e.Notes)-1] {
+		if data, err := json.Marshal(e); err == nil && Extra(data).check() == nil {
+			return Extra(data)
+		}
 	}
-	return Extra(data)
+	return ""
+}
+
+func endExtraOf(r Report) (extra endExtra) {
+	_ = json.Unmarshal([]byte(r.Extra), &extra) // an Extra of any other shape has no notes
+	return extra
 }
 
 // NotesIn returns the human-readable notes that NotesExtra stored in r.Extra, leaving out any that are not valid text.
 func NotesIn(r Report) []string {
-	var extra endExtra
-	_ = json.Unmarshal([]byte(r.Extra), &extra) // an Extra of any other shape has no notes
-	return slices.DeleteFunc(extra.Notes, func(note string) bool { return CheckText(note, maxExtra) != nil })
+	return slices.DeleteFunc(endExtraOf(r).Notes, func(note string) bool { return CheckText(note, maxExtra) != nil })
 }
+
+// LeavesWork reports whether r says that a grant has ended, but that work from it may continue, unrecorded.
+func (r Report) LeavesWork() bool { return r.What == GrantEnded && endExtraOf(r).WorkLeft }

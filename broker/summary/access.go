@@ -62,6 +62,8 @@ type Access struct {
 	// Unchecked counts the inconclusive scans after the grant: the host found no changes, but could not check
 	// everything.
 	Unchecked int `json:"residue_unchecked"`
+	// WorkLeft lists the hosts that said at the end that work may continue there, for example in a container.
+	WorkLeft []statement.HostName `json:"work_left,omitempty"`
 
 	// SummedReports and SummedRuns count the activity that hosts reported only as totals, after using up their daily
 	// budget. Logins and SudoRuns include that activity, but Commands does not.
@@ -178,6 +180,9 @@ func (a *Access) Done() string {
 	add(a.Incomplete, "session not fully recorded", "sessions not fully recorded")
 	add(len(a.Residue), "report of changes left behind", "reports of changes left behind")
 	add(a.Unchecked, "incomplete check for changes left behind", "incomplete checks for changes left behind")
+	if len(a.WorkLeft) > 0 {
+		parts = append(parts, "work may continue unrecorded on "+Some(a.WorkLeft, ","))
+	}
 	// Mention the grant that this one extends. Hosts keep reporting a session under the grant in which it began, so
 	// such sessions are not counted here.
 	if a.Extends != "" {
@@ -335,6 +340,10 @@ func (a *Access) addReport(row Event, r statement.Report) {
 		a.SudoRuns = a.SudoRuns + sum.Runs
 		a.SummedReports = a.SummedReports + sum.Reports
 		a.SummedRuns = a.SummedRuns + sum.Runs
+	case statement.GrantEnded:
+		if r.LeavesWork() && !slices.Contains(a.WorkLeft, row.Hosts[0]) {
+			a.WorkLeft = append(a.WorkLeft, row.Hosts[0])
+		}
 	case statement.ResidueFound:
 		if found := r.LeftBehind(); found.Cleared == "" && found.IsUnknown() {
 			a.Unchecked++

@@ -21,6 +21,7 @@ import (
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/agent"
+	"pim-ssh/pam/agent/daemons"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/health"
@@ -216,6 +217,8 @@ func run(ctx context.Context) error {
 		},
 		RunDir:            runDir,
 		BreakglassCgroups: string(m.cgroups[0]) + "/system.slice/pim-breakglass@*",
+		ContainerClients:  daemons.ContainerClients(),
+		DpkgJournal:       "/var/lib/dpkg/updates",
 		RunSpace:          runSpace,
 		BootID:            m.bootID,
 		OwnProcs:          m.ownProcs,

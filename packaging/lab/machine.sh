@@ -21,7 +21,8 @@ join_cgroup() { # NAME: this process moves to the lab's cgroup of that name
 
 # boot MACHINE: start it and return at once. Runs in the holder's namespaces.
 boot() {
-  local hierarchy=SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 mount=: options=()
+  local hierarchy=SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 mount=:
+  local options=('--system-call-filter=fanotify_init fanotify_mark') # the agent watches container clients
   [ "$(system_of "$1")" != in-use-containers ] || allow_containers "$1"
   [ ! -e "$STATE/machines/$1/disks" ] || mount="LAB=$LAB ${HERE@Q}/lab _mount $1"
   [ ! -e "$STATE/machines/$1/hybrid" ] || hierarchy=LAB=hybrid # a dummy variable, so that nspawn chooses

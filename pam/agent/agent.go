@@ -10,10 +10,13 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/endnotes"
+	"pim-ssh/pam/agent/execwatch"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/agent/shortage"
 	"pim-ssh/pam/agent/terminals"
@@ -72,6 +75,10 @@ type Config struct {
 
 	// BreakglassCgroups is a pattern for the directories of break-glass units. It may be empty.
 	BreakglassCgroups string
+	// ContainerClients holds the paths of container runtimes' clients, and DpkgJournal is the directory in which dpkg
+	// keeps unfinished work. Both may be empty.
+	ContainerClients []string
+	DpkgJournal      string
 	// RunSpace is the space that is reserved in /run. It may be nil.
 	RunSpace *reserve.Headroom
 
@@ -119,6 +126,11 @@ type Agent struct {
 	groups       *groups.Memberships
 	terminals    *terminals.Notifier
 	status       func() string // returns the status text; copied from Sockets.Status
+
+	// The following fields serve the notes on a grant's end; see endfacts.go.
+	facts       *endnotes.Facts
+	clients     *execwatch.Watch
+	inspections storage.Waiter
 
 	loop      loopState
 	wake      clock.Event // starts a round of the agent's loop; the ledger also sets this event
@@ -187,6 +199,16 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	}
 	a.sessions.space = c.RunSpace
 
+	a.inspections.Patience = 2 * time.Second
+	a.clients = execwatch.New(c.ContainerClients, a.noteClient)
+	if a.facts, err = endnotes.Load(c.AgentDir); err != nil {
+		a.log.Error("cannot read which grants ran container clients", "error", err)
+		a.facts.Add(endnotes.Unknown, "a file of pim-hostd was damaged", a.ledger.Stems()...)
+	}
+	if a.clients.IsInstalled() {
+		a.noteUnwatched("pim-hostd was restarted during a session")
+	}
+
 	findings := a.loadFindings()
 	if a.IsEnforcing() && len(findings) > 0 {
 		a.ledger.SetFindings(ledger.NewFindings(findings))
@@ -232,7 +254,8 @@ func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Contex
 	for _, task := range append([]func(context.Context){a.applyPolicies, a.ledger.RepairBlockFiles}, tasks...) {
 		slow.Go(func() { task(ctx) })
 	}
-	for _, task := range []func(context.Context){a.runLoop, a.checkClaims, a.keepCgroupLockFast, a.terminals.Run, a.watchDaemons} {
+	for _, task := range []func(context.Context){a.runLoop, a.checkClaims, a.keepCgroupLockFast, a.terminals.Run, a.watchDaemons,
+		a.clients.Run, a.saveFacts} {
 		all.Go(func() { task(answering) })
 	}
 	all.Go(func() {

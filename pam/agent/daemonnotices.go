@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/daemons"
+	"pim-ssh/pam/agent/endnotes"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/agent/socketdir"
 	"pim-ssh/pam/clock"
@@ -27,9 +29,16 @@ const (
 	daemonAge   = time.Second // processes younger than this are ignored, because they may be about to exit
 )
 
-func daemonNotice(found []system.Stat, grant broker.Stem) string {
-	return fmt.Sprintf("pim-ssh: %s will be stopped when %s ends; to keep a service running, start it as root with "+
-		"systemctl or systemd-run --scope", daemons.Names(found), grant.Grant())
+// daemonNotice returns the warning about daemons that were started in an account under a grant.
+func (a *Agent) daemonNotice(found []system.Stat, grant broker.Stem, account statement.Account) string {
+	advice := "to keep a service running, start it as root with systemctl or systemd-run --scope"
+	if account != "root" && slices.ContainsFunc(found, daemons.IsPodmanHelper) {
+		advice = "to keep a rootless container running, start it outside this grant"
+		if a.isGrantOnly(account) {
+			advice = fmt.Sprintf(endnotes.KeepContainers, account)
+		}
+	}
+	return fmt.Sprintf("pim-ssh: %s will be stopped when %s ends; %s", daemons.Names(found), grant.Grant(), advice)
 }
 
 // noticeAfterSudo returns what sudo prints about the daemons that its command has left; "" if there are none.
@@ -44,13 +53,15 @@ func (a *Agent) noticeAfterSudo(ctx context.Context, p *system.Peer) string {
 	if len(found) == 0 {
 		return ""
 	}
-	return daemonNotice(found, s.Stem)
+	return a.daemonNotice(found, s.Stem, s.Account)
 }
 
 // watchDaemons periodically searches all sessions for daemons, until ctx ends.
 func (a *Agent) watchDaemons(ctx context.Context) {
 	var told map[toldDaemon]bool
 	for clock.Await(ctx, a.clock.Tick(daemonPause)) {
+		a.clients.Refresh()
+		a.noteIfBlind()
 		a.keepCustodiansDHCPClients(ctx)
 		told = a.tellOfDaemons(ctx, told)
 	}
@@ -82,18 +93,26 @@ func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) m
 		g, _ := a.ledger.Lookup(s.Stem)
 		all := daemons.Read(unit.Child(s.Name()))
 		remaining := a.keepDHCPClient(ctx, s, all)
+		isListener := !s.Closed && all.CanShowNotice()
+		if open, joined := a.windows.state(s.Stem); isListener && joined && open != nil && s.Caller == "" {
+			remaining = slices.AppendSeq(remaining, maps.Values(open.membership.InUserSlice()))
+		}
 		searched := searchedSession{s, unit.Child(s.Name()), g.Person, slices.DeleteFunc(remaining, isYoung)}
 		if len(searched.daemons) > 0 {
 			withDaemons = append(withDaemons, searched)
 		}
-		if !s.Closed && all.CanShowNotice() {
+		if isListener {
 			listeners = append(listeners, searched)
 		}
 	}
 
 	told := map[toldDaemon]bool{}
 	for _, to := range listeners {
-		news := map[broker.Stem][]system.Stat{}
+		type origin struct {
+			stem    broker.Stem
+			account statement.Account
+		}
+		news := map[origin][]system.Stat{}
 		for _, from := range withDaemons {
 			if from.N != to.N && (to.Caller != "" || from.holder != to.holder) {
 				continue
@@ -102,14 +121,15 @@ func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) m
 				key := toldDaemon{to.N, daemon.Process}
 				told[key] = true
 				if !before[key] {
-					news[from.Stem] = append(news[from.Stem], daemon)
+					o := origin{from.Stem, from.Account}
+					news[o] = append(news[o], daemon)
 				}
 			}
 		}
-		for stem, found := range news {
-			line := daemonNotice(found, stem)
-			if stem != to.Stem && slices.ContainsFunc(found, daemons.IsTmuxServer) {
-				line += "; to attach: TMUX_TMPDIR=" + socketdir.Path(a.config.RunDir, stem) + "/$(id -u) tmux attach"
+		for from, found := range news {
+			line := a.daemonNotice(found, from.stem, from.account)
+			if from.stem != to.Stem && slices.ContainsFunc(found, daemons.IsTmuxServer) {
+				line += "; to attach: TMUX_TMPDIR=" + socketdir.Path(a.config.RunDir, from.stem) + "/$(id -u) tmux attach"
 			}
 			a.terminals.Notify([]system.Cgroup{to.cgroup}, line)
 		}

@@ -124,6 +124,7 @@ func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 		return fmt.Errorf("cannot end the sessions of a blocked grant: %w", err)
 	}
 	w.withheld = true
+	w.termination.IsNoted = false
 	w.timersFor = 0
 	a.log.Warn("blocked a grant on this host and ended its sessions", "grant", w.stem.Grant(), "why", why)
 	return nil
@@ -148,6 +149,7 @@ func (a *Agent) endGrant(ctx context.Context, w *window) error {
 // they finish the job if the agent dies.
 func (a *Agent) endAllButWindowFile(ctx context.Context, w *window) error {
 	err := a.stopStarts(w)
+	a.noteVictims(w)
 	w.termination.Count(a.sessionCgroups(w.stem))
 	err = errors.Join(
 		err,

@@ -27,7 +27,7 @@ func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g 
 	switch {
 	case want && w.joined && a.groups.FilesExist(w.membership):
 		if s.Boot < w.lateLoginsUntil {
-			a.groups.KillOutsideUnits(w.membership)
+			a.noteKilledMembers(w, a.groups.KillOutsideUnits(w.membership))
 		}
 		return
 	case !want && !w.joined, want && s.Boot < w.nextJoinAt:
@@ -47,7 +47,7 @@ func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g 
 	}
 
 	w.lateLoginsUntil = s.Boot + loginDelay
-	a.groups.KillOutsideUnits(w.membership)
+	a.noteKilledMembers(w, a.groups.KillOutsideUnits(w.membership))
 	a.log.Info("added an account to the groups of a grant", "grant", g.ID, "account", g.Account, "groups", w.membership.ScriptArguments())
 }
 

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -22,6 +23,10 @@ type Observer interface {
 	// GrantOpening is called before any part of a grant is set up.
 	GrantOpening(g broker.Grant, under *policy.Document)
 	GrantOpened(broker.Grant)
+	// EndedWithWorkLeft is like Ended, for notes that say that work from the grant may continue.
+	EndedWithWorkLeft(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string)
+	// MovedProcesses names the running processes that have left a grant's unit. This method alone may block.
+	MovedProcesses(g broker.Grant, hasWindowFile func(broker.Stem) bool) ([]string, error)
 	// GrantClosed is called when a grant is over and its unit has no processes.
 	GrantClosed(broker.Stem)
 	// Recovered is called once at startup, after the cleanup of what the previous agent left. The isClosed callback
@@ -95,6 +100,11 @@ func (a *Agent) reportEndOnce(w *window) {
 		return
 	}
 	if g.Tombstone != nil && (isNew || sessions > 0) {
-		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes, a.notesOnEnd(g, w.termination.Daemons)...)
+		notes, continues, outside := a.finalNotes(w, g)
+		report := a.observer.Ended
+		if continues {
+			report = a.observer.EndedWithWorkLeft
+		}
+		report(w.stem, g.Tombstone.How, sessions, processes+outside, notes...)
 	}
 }

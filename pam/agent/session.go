@@ -12,6 +12,7 @@ func (a *Agent) finishStart(w *window, s system.Session, p *system.Peer) {
 			start = process.Start
 		}
 	}
+	a.noteIfBlind()
 	if err := a.sessions.finishStart(s, start); err != nil {
 		a.logUnsavedSession(s, err)
 	}
@@ -34,6 +35,7 @@ func (a *Agent) removeEndedSessions() {
 		if (exists && !cgroup.Child(s.Name()).Remove()) || s.Connected {
 			continue
 		}
+		a.clients.Drain() // an event can be blamed on a session only while that is registered
 		if last, unreported := a.sessions.remove(s.N); unreported {
 			a.observer.SessionClosed(last)
 		}

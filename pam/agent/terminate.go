@@ -24,6 +24,7 @@ func (a *Agent) terminateBeforeEnd(m clock.Moment, w *window) time.Duration {
 	case left <= 0:
 		return shortPause // the time is up, and systemd's timers kill whatever is left
 	}
+	a.noteVictims(w)
 	a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: the grant has expired", w.stem.Grant()))
 	return min(left, expiry.RecheckPause)
 }
@@ -35,6 +36,7 @@ func (a *Agent) terminateNow(w *window, why string) time.Duration {
 	if w.termination.KillAt == 0 {
 		w.termination = expiry.Termination{KillAt: a.clock.Boot() + min(expiry.Grace, max(0, a.clock.Remaining(w.sessionsEnd)))}
 	}
+	a.noteVictims(w)
 	left := w.termination.KillAt - a.clock.Boot()
 	return a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: %s", w.stem.Grant(), why))
 }

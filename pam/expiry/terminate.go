@@ -30,6 +30,8 @@ type Termination struct {
 	// do the kill.
 	KillAt                        time.Duration
 	Daemons                       []system.Stat // the background processes when the termination began
+	Outside                       []system.Stat // the processes outside the sessions that had the grant's groups then
+	IsNoted                       bool          // the agent has looked at what it is about to kill
 	announced, hungUp, terminated bool
 	sessions                      map[string]bool // the sessions in which processes were found
 	processes                     map[int]bool

@@ -6,6 +6,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -74,24 +75,27 @@ func (r *Memberships) KillCommand(m Membership) []string {
 // KillOutsideUnits kills processes that have a membership's groups but do not run in any grant's unit. They come from a
 // race: a login passed PAM just before the account was added to the group, so it was not moved into the unit, but read
 // its groups just afterwards. The cleanup at the grant's end would miss such a process if another grant still gives the
-// same group.
-func (r *Memberships) KillOutsideUnits(m Membership) {
+// same group. It spares a process whose parent is in a grant's unit, because no such login has one. It returns the
+// processes that it killed.
+func (r *Memberships) KillOutsideUnits(m Membership) (killed []system.Stat) {
 	for _, p := range carriers(m) {
 		held, err := unix.PidfdOpen(p, 0)
 		if err != nil {
 			continue // the process has exited
 		}
 		// Check the groups again now that we hold a pidfd, because the pid may have been reused since it was listed.
-		if m.carries(p) && !inUnit(p) {
+		if stem, _, _ := system.GrantOfProcessOrParent(p); stem == "" && m.carries(p) {
+			stat, _ := system.ReadStat(p) // only for its name
+			killed = append(killed, stat)
 			r.Log.Warn("killing a process that has a grant's group but runs outside the grant's unit; its user must "+
-				"log in again", "pid", p,
-				"account", m.Account)
+				"log in again", "pid", p, "name", stat.Name, "account", m.Account)
 			if err := unix.PidfdSendSignal(held, unix.SIGKILL, nil, 0); err != nil {
 				r.Log.Warn("SIGKILL failed", "pid", p, "error", err)
 			}
 		}
 		_ = unix.Close(held)
 	}
+	return killed
 }
 
 // carriers lists the account's processes that have one of the groups.
@@ -108,14 +112,17 @@ func carriers(m Membership) []int {
 
 // carries reports whether a process belongs to the account and has one of the groups; false for one that has exited.
 func (m Membership) carries(pid int) bool {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-	return err == nil && m.carriedBy(string(text))
+	theirs, carries := m.match(readStatus(pid))
+	return theirs && carries
 }
 
-// carriedBy is like carries, given the text of /proc/PID/status.
-func (m Membership) carriedBy(status string) bool {
-	theirs := false
-	carries := false
+func readStatus(pid int) string {
+	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status") // a process that has exited matches nothing
+	return string(text)
+}
+
+// match reports whether the text of /proc/PID/status shows the account's uid, and one of the groups.
+func (m Membership) match(status string) (theirs, carries bool) {
 	for line := range strings.Lines(status) {
 		key, values, _ := strings.Cut(line, ":")
 		switch key {
@@ -127,13 +134,34 @@ func (m Membership) carriedBy(status string) bool {
 			})
 		}
 	}
-	return theirs && carries
+	return theirs, carries
 }
 
-// inUnit reports whether a process is in a grant's unit.
-func inUnit(pid int) bool {
-	stem, _, err := system.GrantOfProcess(pid)
-	return err == nil && stem != "" // the lookup fails if the process has exited
+// OutsideUnits returns the processes outside all grants' units that the end of a membership would kill.
+func (m Membership) OutsideUnits() []system.Stat {
+	if len(m.Groups) == 0 {
+		return nil
+	}
+	found := m.InUserSlice()
+	for _, pid := range carriers(m) {
+		stem, _, _ := system.GrantOfProcess(pid)
+		if stat, err := system.ReadStat(pid); err == nil && stem == "" {
+			found[pid] = stat
+		}
+	}
+	return slices.Collect(maps.Values(found))
+}
+
+// InUserSlice is the part of OutsideUnits that is cheap to find: the processes in the account's systemd slice, under
+// any uid.
+func (m Membership) InUserSlice() map[int]system.Stat {
+	slice := fmt.Sprintf("/user.slice/user-%d.slice", m.UID)
+	found := system.ProcessesIn(system.Cgroup{Dirs: []string{"/sys/fs/cgroup" + slice, "/sys/fs/cgroup/unified" + slice}})
+	maps.DeleteFunc(found, func(pid int, _ system.Stat) bool {
+		_, hasGroup := m.match(readStatus(pid))
+		return !hasGroup
+	})
+	return found
 }
 
 // Run runs a command from RemoveCommand or KillCommand. It does nothing if command is nil.

@@ -3,6 +3,8 @@
 package groups
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -113,5 +115,34 @@ func TestUserDBDirectoryIsReadableWithAnyUmask(t *testing.T) {
 	must(t, r.Add(t.Context(), "one", www))
 	if info, err := os.Stat(r.Names.UserDB); err != nil || info.Mode().Perm() != 0o755 {
 		t.Errorf("%v, %v", info, err)
+	}
+}
+
+// Rootless podman moves itself to another cgroup, but stays a child of the session's shell.
+func TestAMemberWhoseParentIsInAUnitIsSpared(t *testing.T) {
+	trees, err := system.Hierarchies("/sys/fs/cgroup")
+	must(t, err)
+	outside := system.Cgroup{Dirs: []string{fmt.Sprint(trees[0], "/pim-test-parent-", os.Getpid())}}
+	unit := outside.Child(broker.Stem(strings.Repeat("b", 26)).Unit())
+	t.Cleanup(func() { must(t, outside.Kill(context.Background())); unit.Remove(); outside.Remove() })
+	must(t, outside.Make())
+	must(t, unit.Make())
+	m := www
+	m.UID = uint32(1_900_000_000 + 2*os.Getpid())
+
+	shell := exec.Command("sh", "-c", `sh -c 'sleep 600 & echo $$ $!; wait'; sleep 600`)
+	shell.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: m.UID, Gid: 61133}}
+	out, err := shell.StdoutPipe()
+	must(t, err)
+	must(t, shell.Start())
+	var child, grandchild int
+	_, err = fmt.Fscan(out, &child, &grandchild)
+	must(t, errors.Join(err, unit.Add(shell.Process.Pid), outside.Add(child), outside.Add(grandchild)))
+
+	if got := m.OutsideUnits(); len(got) != 2 {
+		t.Errorf("the end would kill %+v, want %d and %d", got, child, grandchild)
+	}
+	if got := newMachine(t).KillOutsideUnits(m); len(got) != 1 || got[0].PID != grandchild {
+		t.Errorf("killed %+v, want only %d", got, grandchild)
 	}
 }

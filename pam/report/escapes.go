@@ -122,19 +122,23 @@ func (w *escapeWatcher) run(ctx context.Context) {
 	}
 }
 
-// find lists the processes of a grant that still run outside of every grant's unit.
-func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
+// escape is a process of a grant that still runs outside of every grant's unit.
+type escape struct {
+	system.Stat
+	uid          uint32
+	group, why   string // its cgroup, and what links it to the grant
+	isDHCPClient bool   // the agent itself moved it
+}
+
+// search finds the processes that have left a grant's unit.
+func (w *escapeWatcher) search(stem broker.Stem, b baseline, hasWindowFile func(broker.Stem) bool) (found []escape, _ error) {
 	if b.Boot != w.bootID {
-		return nil // no process survives a reboot
+		return nil, nil // no process survives a reboot
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	entries, err := os.ReadDir(w.proc)
-	if err != nil {
-		return []string{"unknown: processes: " + hostprivileges.Escape(err.Error())}
-	}
 
-	var items []string
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
 		if err != nil {
@@ -152,7 +156,7 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 		group := w.cgroup(pid)
 		// Rule out as many processes as possible by their cgroup first. The checks below read the process's memory,
 		// which can block if that memory is mapped from a hung file system.
-		if group == "" || w.endsWithGrant(group) {
+		if group == "" || endsWithGrant(group, hasWindowFile) {
 			continue
 		}
 
@@ -161,20 +165,57 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 		if isDHCPClient {
 			why = "the unit that keeps a restarted DHCP client running"
 		}
-		if why == "" {
+		if why != "" {
+			found = append(found, escape{s, uid, group, why, isDHCPClient})
+		}
+	}
+	return found, err
+}
+
+// find describes the processes that have left a grant's unit, for the report of changes left behind.
+func (w *escapeWatcher) find(stem broker.Stem, b baseline) (items []string) {
+	found, err := w.search(stem, b, w.agent.HasWindowFile)
+	if err != nil {
+		return []string{"unknown: processes: " + hostprivileges.Escape(err.Error())}
+	}
+	for _, e := range found {
+		if w.isPodmanHelper(e.PID, e.uid) { // only the report of changes left behind omits these
 			continue
 		}
-		if w.isPodmanHelper(pid, uid) { // only the report of changes left behind omits these
-			continue
-		}
-		command := w.command(s)
-		items = append(items, fmt.Sprintf("planted: process %d: %s, uid %d, in %s, %s", pid,
-			hostprivileges.Escape(text.Shorten(command, shortCommand)), uid, hostprivileges.Escape(group), why))
-		if isDHCPClient && len(command) > shortCommand {
-			items = append(items, wholeCommand(pid, command)...)
+		command := w.command(e.Stat)
+		items = append(items, fmt.Sprintf("planted: process %d: %s, uid %d, in %s, %s", e.PID,
+			hostprivileges.Escape(text.Shorten(command, shortCommand)), e.uid, hostprivileges.Escape(e.group), e.why))
+		if e.isDHCPClient && len(command) > shortCommand {
+			items = append(items, wholeCommand(e.PID, command)...)
 		}
 	}
 	return items
+}
+
+// MovedProcesses names the running processes that have left a grant's unit, including those in the holder's own
+// account. It may block on a hung file system.
+func (r *Reporter) MovedProcesses(g broker.Grant, hasWindowFile func(broker.Stem) bool) (names []string, _ error) {
+	var b baseline
+	r.residue.mu.Lock()
+	if saved := r.residue.baselines[g.Stem]; saved != nil && !saved.reach.idle {
+		b = *saved
+		b.Uids = append(slices.Clone(b.Uids), b.Holder)
+	}
+	r.residue.mu.Unlock()
+	if b.Uids == nil {
+		return nil, nil
+	}
+
+	// Search the whole window. The baseline may be from before a reboot, or from a later agent than the first session.
+	b.Since = min(b.Since, int64(r.clock.Boot()-r.clock.Wall().Sub(g.From.Std())))
+	b.Boot = r.residue.BootID
+	found, err := r.residue.escapes.search(g.Stem, b, hasWindowFile)
+	for _, e := range found {
+		if e.IsRunning() && !e.isDHCPClient {
+			names = append(names, e.Name)
+		}
+	}
+	return names, err
 }
 
 // shortCommand is how much of a command line fits into an item beside the other facts about its process.
@@ -195,10 +236,10 @@ func wholeCommand(pid int, command string) (items []string) {
 // endsWithGrant reports whether a cgroup is inside a grant's systemd unit, so that its processes will be killed when
 // that grant ends. Root could create a unit that only has the name of a grant's unit. So it also checks that the agent
 // really opened that grant.
-func (w *escapeWatcher) endsWithGrant(group string) bool {
+func endsWithGrant(group string, hasWindowFile func(broker.Stem) bool) bool {
 	return slices.ContainsFunc(strings.Split(group, "/"), func(part string) bool {
 		stem, err := broker.ParseUnit(part)
-		return err == nil && w.agent.HasWindowFile(stem)
+		return err == nil && hasWindowFile(stem)
 	})
 }
 

@@ -56,8 +56,9 @@ const (
 	StandingPrivilegesFile = "standing.json"    // the last report about privileges that exist without a grant
 	// sshd's public host keys, as this host last sent them to the brokers
 	HostKeysFile   = "host-keys.json"
-	BreakglassFile = "entries.json"  // which break-glass and console sessions brokers have acknowledged
-	BlockCountFile = "blocked-count" // the number of blocked keys, to detect after a reboot that their list was lost
+	BreakglassFile = "entries.json"   // which break-glass and console sessions brokers have acknowledged
+	EndNotesFile   = "end-notes.json" // what the reports of grants' ends must mention
+	BlockCountFile = "blocked-count"  // the number of blocked keys, to detect after a reboot that their list was lost
 )
 
 // AgentDir is the host's state directory. It is safe for concurrent use, and each write is atomic. To keep several

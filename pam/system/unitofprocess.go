@@ -27,3 +27,16 @@ func GrantOfProcess(pid int) (broker.Stem, string, error) {
 	}
 	return "", "", nil
 }
+
+// GrantOfProcessOrParent is like GrantOfProcess, but tries the parent of a process that is in no grant's unit. Some
+// programs, such as rootless podman, move to a cgroup of their own as soon as they start.
+func GrantOfProcessOrParent(pid int) (broker.Stem, string, error) {
+	stat, errStat := ReadStat(pid)
+	stem, session, err := GrantOfProcess(pid)
+	if stem == "" && errStat == nil {
+		if stem, session, _ := GrantOfProcess(stat.Parent); stem != "" {
+			return stem, session, nil
+		}
+	}
+	return stem, session, err
+}

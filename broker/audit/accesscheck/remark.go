@@ -36,13 +36,14 @@ const (
 	Expired     Kind = "expired"     // chunks that the policy allowed brokers to delete
 	NoCommand   Kind = "no-command"  // a login has no recording, perhaps because it only forwarded ports
 	Elsewhere   Kind = "elsewhere"   // a session that is recorded under another grant
+	WorkLeft    Kind = "work-left"   // work may continue outside the sessions, for example in a container
 	Unavailable Kind = "unavailable" // a store did not answer; chunks stored only there count as missing
 )
 
 // IsFault reports whether remarks of this kind indicate a problem, and are not just informational.
 func (k Kind) IsFault() bool {
 	switch k {
-	case Running, Expired, NoCommand, Elsewhere, Unavailable:
+	case Running, Expired, NoCommand, Elsewhere, WorkLeft, Unavailable:
 		return false
 	default:
 		return true

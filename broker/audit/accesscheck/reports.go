@@ -124,6 +124,8 @@ func (a *Access) checkSessions(m *machine) {
 		case r.What == statement.CommandRan && r.Session == "" && a.recordsUnder(r.Policy) && !a.hasSudoAt(m, r.At):
 			a.remark(about.saying(Unrecorded, "a sudo run on %s at %s has no session and no recording: %s",
 				m.Name, r.At, r.Command))
+		case r.LeavesWork():
+			a.remark(about.saying(WorkLeft, "%s reports: %s", m.Name, strings.Join(statement.NotesIn(r.Report), "; ")))
 		case r.What == statement.HostLeft && a.chain.Until(r.Policy.Revision).Current().Recordings != nil:
 			a.checkBreakglassSession(about, m, r)
 		}

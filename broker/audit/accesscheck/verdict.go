@@ -57,7 +57,7 @@ func (a *Access) Reasons(r Remark) []verdict.Reason {
 	reason := verdict.Reason{State: verdict.Failed, Code: verdict.Code(r.Kind), Host: r.Host, From: r.From, Until: r.Until,
 		Grant: a.grantID(), Text: r.Text}
 	switch r.Kind {
-	case "", NoCommand, Unavailable:
+	case "", NoCommand, WorkLeft, Unavailable:
 		return nil
 	case Elsewhere:
 		// An Elsewhere remark that names no host is harmless. It only says that this grant extends an earlier grant,

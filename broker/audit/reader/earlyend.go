@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -225,7 +226,10 @@ func (g *GrantReports) NotesOnEnd() (lines []string) {
 			lines = append(lines, string(r.Host)+": "+note)
 		}
 	}
-	return lines[:min(len(lines), api.MaxListedHosts)]
+	if more := len(lines) - api.MaxListedHosts; more > 0 {
+		return append(lines[:api.MaxListedHosts], fmt.Sprintf("and %d more notes: pim-ssh audit show %s", more, g.id))
+	}
+	return lines
 }
 
 // endedOn returns the verified reports of the grant's end, by host. A host may report the end twice.

@@ -218,9 +218,13 @@ func (w *endWatcher) closedText(ends []broker.EndedOn) string {
 	if w.grant != nil && w.grant.Extends != "" {
 		return "its sessions there have ended"
 	}
-	sessions := 0
+	var sessions, processes int
 	for _, e := range ends {
 		sessions += e.Sessions
+		processes += e.Processes
+	}
+	if sessions == 0 && processes > 0 {
+		return "processes that had its groups were stopped"
 	}
 	if sessions == 0 {
 		return "no sessions were open there"

@@ -25,7 +25,8 @@ func printOwnAccountNotes(c *cli.Connection, r client.Request) {
 	}
 	if len(role.Groups) > 0 {
 		c.Term.Info("logins to your own account and sudo commands that you start while you have the group %s end with "+
-			"this grant, even if another one allows them", text.Join(role.Groups, ", "))
+			"this grant, even if another one allows them; so does any other process that gets the group, such as "+
+			"the monitor of a rootless container", text.Join(role.Groups, ", "))
 	}
 	if len(role.Accounts) == 0 && role.OwnAccount == policy.OwnAccountNone {
 		c.Term.Info("this role gives no login; if you have no account on the host, it needs own_account: create or sudo_from")

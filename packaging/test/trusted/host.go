@@ -53,7 +53,8 @@ var hostBoundaries = []claim{{
 	"they copy the streams of a session that was allowed, as its own account or after giving up root",
 }, {
 	[]string{"pam/agent/refusals.go", "pam/agent/warning.go", "pam/agent/terminals/", "pam/agent/ledger/journal.go",
-		"pam/agent/daemonnotices.go", "pam/storage/enrolerrors.go", "pam/clock/throttle.go", "cmd/internal/program/", "cmd/internal/about/",
+		"pam/agent/daemonnotices.go", "pam/agent/endfacts.go", "pam/agent/endnotes/", "pam/agent/execwatch/",
+		"pam/agent/daemons/programs.go", "pam/storage/enrolerrors.go", "pam/clock/throttle.go", "cmd/internal/program/", "cmd/internal/about/",
 		"broker/invite.SSHCommand", "broker/refusal/reason.go", "broker/yamlfile/errors.go"},
 	"they write messages and log lines",
 }, {

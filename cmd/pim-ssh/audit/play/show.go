@@ -85,6 +85,7 @@ type Show struct {
 	options  Options
 	view     view
 	repeated []string
+	workLeft []string // for one grant, the notes that work may continue; the web page never folds these away
 	omitted  int
 	locked   otherKeys
 	folded   int // number of notes about running or extended sessions, which a search counts but does not print
@@ -271,6 +272,8 @@ func (s *Show) note(a *accesscheck.Access, r accesscheck.Remark) error {
 	case s.options.Search != "" && isLocked:
 	case s.options.Search != "" && (r.Kind == accesscheck.Running || r.Kind == accesscheck.Elsewhere):
 		s.folded++
+	case r.Kind == accesscheck.WorkLeft && s.options.question.ID != "" && len(s.workLeft) < maxRepeated:
+		s.workLeft = append(s.workLeft, "note: "+text)
 	case len(s.repeated) < maxRepeated || (r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated):
 		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, text))
 	default:
@@ -368,7 +371,7 @@ const soundWord = "verified:"
 
 func (s *Show) judge() Verdict {
 	id := s.options.question.ID
-	v := Verdict{State: audit.ShownState(s.Verdict), Remarks: s.repeated, Omitted: s.omitted}
+	v := Verdict{State: audit.ShownState(s.Verdict), Remarks: s.repeated, Omitted: s.omitted, Notes: s.workLeft}
 	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "chunk"))
 	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
 		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy did not require recording for %d of the grants and "+

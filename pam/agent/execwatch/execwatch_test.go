@@ -1,0 +1,40 @@
+//go:build root
+
+package execwatch
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+func TestOnlyStartsOfTheProgramAreReported(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "docker")
+	var got, want []string
+	w := New([]string{path}, func(program string, pid int) { got = append(got, fmt.Sprint(program, " ", pid)) })
+	if w.IsInstalled() || w.IsBlind() {
+		t.Error("a missing program counts as installed")
+	}
+
+	for range 2 { // an installation, and then an upgrade
+		if out, err := exec.Command("install", "/bin/true", path).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		w.Refresh()
+		if _, err := os.ReadFile(path); err != nil {
+			t.Fatal(err)
+		}
+		client := exec.Command(path)
+		if err := client.Run(); err != nil {
+			t.Fatal(err)
+		}
+		want = append(want, fmt.Sprint("docker ", client.Process.Pid))
+		w.Drain()
+	}
+	if !slices.Equal(got, want) || !w.IsInstalled() || w.IsBlind() {
+		t.Errorf("got %q, want %q; installed: %v, blind: %v", got, want, w.IsInstalled(), w.IsBlind())
+	}
+}
