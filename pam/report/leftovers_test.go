@@ -288,7 +288,8 @@ func TestAStoppedScanIsReportedEvenInFullLists(t *testing.T) {
 	h.waitClosed(a, stem)
 	a.residue.compare(t.Context())
 
-	const stopped = "the scan stopped at its limit of files or time, and did not finish /var/crowded"
+	const stopped = "the scan stopped at its limit of files or time; remove files, or mount with nosuid,nodev " +
+		"what it did not finish: /var/crowded"
 	if got := h.reportedItems(statement.ResidueFound)[string(stem.Grant())]; !slices.Contains(got, "unknown: after: "+stopped) {
 		t.Errorf("changes: %q", got)
 	}
