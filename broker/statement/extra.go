@@ -56,16 +56,11 @@ type endExtra struct {
 	WorkLeft bool     `json:"work_left,omitzero"` // the notes say that work from the grant may continue, unrecorded
 }
 
-// NotesExtra returns the Extra for a GrantEnded report with these notes.
-func NotesExtra(notes []string) Extra { return endExtra{Notes: notes}.encode() }
-
-// WorkLeftExtra is like NotesExtra, for notes that say that work from the grant may continue.
-func WorkLeftExtra(notes []string) Extra { return endExtra{notes, true}.encode() }
-
-// encode omits the last notes if they are too long or not valid text, so that the report stays valid.
-func (e endExtra) encode() Extra {
-	for ; len(e.Notes) > 0; e.Notes = e.Notes[:len(e.Notes)-1] {
-		if data, err := json.Marshal(e); err == nil && Extra(data).check() == nil {
+// EndExtra returns the Extra for a GrantEnded report. workLeft means that the notes say that work from the grant may
+// continue. It omits the last notes if they are too long or not valid text, so that the report stays valid.
+func EndExtra(notes []string, workLeft bool) Extra {
+	for ; len(notes) > 0; notes = notes[:len(notes)-1] {
+		if data, err := json.Marshal(endExtra{notes, workLeft}); err == nil && Extra(data).check() == nil {
 			return Extra(data)
 		}
 	}
@@ -77,7 +72,7 @@ func endExtraOf(r Report) (extra endExtra) {
 	return extra
 }
 
-// NotesIn returns the human-readable notes that NotesExtra stored in r.Extra, leaving out any that are not valid text.
+// NotesIn returns the human-readable notes that EndExtra stored in r.Extra, leaving out any that are not valid text.
 func NotesIn(r Report) []string {
 	return slices.DeleteFunc(endExtraOf(r).Notes, func(note string) bool { return CheckText(note, maxExtra) != nil })
 }

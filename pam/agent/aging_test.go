@@ -158,10 +158,10 @@ type countedEnds struct {
 	all, waiting int
 }
 
-func (c *countedEnds) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
+func (c *countedEnds) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, extra statement.Extra) {
 	c.all++
 	if c.passOn {
 		c.waiting++
-		c.Reporter.Ended(grant, how, sessions, processes, notes...)
+		c.Reporter.Ended(grant, how, sessions, processes, extra)
 	}
 }

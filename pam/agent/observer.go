@@ -10,7 +10,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/module/wire"
-	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -23,8 +22,6 @@ type Observer interface {
 	// GrantOpening is called before any part of a grant is set up.
 	GrantOpening(g broker.Grant, under *policy.Document)
 	GrantOpened(broker.Grant)
-	// EndedWithWorkLeft is like Ended, for notes that say that work from the grant may continue.
-	EndedWithWorkLeft(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string)
 	// MovedProcesses names the running processes that have left a grant's unit. This method alone may block.
 	MovedProcesses(g broker.Grant, hasWindowFile func(broker.Stem) bool) ([]string, error)
 	// GrantClosed is called when a grant is over and its unit has no processes.
@@ -100,11 +97,7 @@ func (a *Agent) reportEndOnce(w *window) {
 		return
 	}
 	if g.Tombstone != nil && (isNew || sessions > 0) {
-		notes, continues, outside := a.finalNotes(w, g)
-		report := a.observer.Ended
-		if continues {
-			report = a.observer.EndedWithWorkLeft
-		}
-		report(w.stem, g.Tombstone.How, sessions, processes+outside, notes...)
+		notes, outside := a.finalNotes(w, g)
+		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes+outside, notes)
 	}
 }

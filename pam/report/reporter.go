@@ -166,16 +166,7 @@ func (r *Reporter) Refused(service string, account statement.Account, grant brok
 
 // Ended reports that a grant is over on this host, and how many sessions and processes ended with it. The brokers then
 // count this host as done, which the user who revoked the grant is waiting for.
-func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
-	r.putEnd(grant, how, sessions, processes, statement.NotesExtra(notes))
-}
-
-// EndedWithWorkLeft is like Ended, for notes that say that work from the grant may continue.
-func (r *Reporter) EndedWithWorkLeft(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
-	r.putEnd(grant, how, sessions, processes, statement.WorkLeftExtra(notes))
-}
-
-func (r *Reporter) putEnd(grant broker.Stem, how storage.EndedHow, sessions, processes int, extra statement.Extra) {
+func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, extra statement.Extra) {
 	r.sudoRuns.putEnd(grant, statement.Report{What: statement.GrantEnded, Grant: string(grant.Grant()), Service: "pim-hostd",
 		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes, Extra: extra})
 }

@@ -28,7 +28,7 @@ func FuzzNames(f *testing.F) {
 	f.Add(`"<\`, "\u2028")
 	f.Fuzz(func(t *testing.T, first, second string) {
 		notes := []string{"stopped: " + Names([]system.Stat{{Name: first}, {Name: second}})}
-		if got := statement.NotesIn(statement.Report{Extra: statement.NotesExtra(notes)}); !slices.Equal(got, notes) {
+		if got := statement.NotesIn(statement.Report{Extra: statement.EndExtra(notes, false)}); !slices.Equal(got, notes) {
 			t.Errorf("got %q, want %q", got, notes)
 		}
 		statement.NotesIn(statement.Report{Extra: statement.Extra(first)})

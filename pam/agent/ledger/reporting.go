@@ -55,7 +55,7 @@ type Reports interface {
 	// Refused reports that somebody was refused; grant may be empty.
 	Refused(service string, account statement.Account, grant broker.Stem, why string)
 	// Ended reports that a grant is over on this host, and how many sessions and processes ended with it.
-	Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string)
+	Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, extra statement.Extra)
 	// HasRoom reports whether the queue can take one more report without dropping another.
 	HasRoom() bool
 }
