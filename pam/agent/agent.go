@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -130,7 +129,8 @@ type Agent struct {
 	// The following fields serve the notes on a grant's end; see endfacts.go.
 	facts       *endnotes.Facts
 	clients     *execwatch.Watch
-	inspections storage.Waiter
+	clientCalls storage.Waiter // for calls to clients
+	inspections storage.Waiter // for searches of all processes
 
 	loop      loopState
 	wake      clock.Event // starts a round of the agent's loop; the ledger also sets this event
@@ -199,12 +199,14 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	}
 	a.sessions.space = c.RunSpace
 
-	a.inspections.Patience = 2 * time.Second
+	a.clientCalls.Patience = inspectionWait
+	a.inspections.Patience = inspectionWait
 	a.clients = execwatch.New(c.ContainerClients, a.noteClient)
 	if a.facts, err = endnotes.Load(c.AgentDir); err != nil {
 		a.log.Error("cannot read which grants ran container clients", "error", err)
 		a.facts.Add(endnotes.Unknown, "a file of pim-hostd was damaged", a.ledger.Stems()...)
 	}
+	a.callClients(a.clients.Refresh)
 	if a.clients.IsInstalled() {
 		a.noteUnwatched("pim-hostd was restarted during a session")
 	}

@@ -60,7 +60,7 @@ func (a *Agent) noticeAfterSudo(ctx context.Context, p *system.Peer) string {
 func (a *Agent) watchDaemons(ctx context.Context) {
 	var told map[toldDaemon]bool
 	for clock.Await(ctx, a.clock.Tick(daemonPause)) {
-		a.clients.Refresh()
+		a.callClients(a.clients.Refresh)
 		a.noteIfBlind()
 		a.keepCustodiansDHCPClients(ctx)
 		told = a.tellOfDaemons(ctx, told)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"slices"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
@@ -17,6 +18,16 @@ import (
 // The end of a grant kills only its own processes. A container belongs to its runtime, so it keeps running, and so does
 // a process that moved to another cgroup. This file finds out whether the report of the end must say so, and whether
 // the end interrupted a program that needs a repair.
+
+// inspectionWait limits how long a hung file system or a fork bomb can hold up the agent in one search for these facts.
+const inspectionWait = 2 * time.Second
+
+// callClients runs a method of a.clients that can block, and gives up on it after inspectionWait.
+func (a *Agent) callClients(call func()) {
+	if err := a.clientCalls.Do(func() error { call(); return nil }); err != nil {
+		a.noteUnwatched("pim-hostd timed out while watching for container clients")
+	}
+}
 
 // noteClient is called when any process on the host starts a container client.
 func (a *Agent) noteClient(program string, pid int) {
@@ -79,7 +90,9 @@ func (a *Agent) noteVictims(w *window) {
 			a.noteDamage(w.stem, s, daemons.Read(cgroup))
 		}
 	}
-	w.termination.Outside = w.membership.OutsideUnits()
+	if m := w.membership; len(m.Groups) > 0 { // after a timeout, the processes are still killed, but not named
+		w.termination.Outside, _ = storage.Wait(&a.inspections, func() ([]system.Stat, error) { return m.OutsideUnits(), nil })
+	}
 }
 
 // noteKilledMembers notes processes outside a grant's sessions that were killed because they had its groups.
@@ -121,7 +134,7 @@ func (a *Agent) finalNotes(w *window, g ledger.Grant) (_ statement.Extra, killed
 	for base := g; base.Extends != ""; base, _ = a.ledger.Lookup(base.Extends.Stem()) {
 		stems = append(stems, base.Extends.Stem())
 	}
-	a.clients.Drain()
+	a.callClients(a.clients.Drain)
 	notes, continues := a.facts.Notes(stems...)
 	return statement.EndExtra(append(notes, a.notesOnEnd(g, w.termination.Daemons)...), continues), len(outside)
 }

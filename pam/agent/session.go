@@ -35,7 +35,7 @@ func (a *Agent) removeEndedSessions() {
 		if (exists && !cgroup.Child(s.Name()).Remove()) || s.Connected {
 			continue
 		}
-		a.clients.Drain() // an event can be blamed on a session only while that is registered
+		a.callClients(a.clients.Drain) // an event can be blamed on a session only while that is registered
 		if last, unreported := a.sessions.remove(s.N); unreported {
 			a.observer.SessionClosed(last)
 		}

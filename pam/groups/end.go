@@ -139,9 +139,6 @@ func (m Membership) match(status string) (theirs, carries bool) {
 
 // OutsideUnits returns the processes outside all grants' units that the end of a membership would kill.
 func (m Membership) OutsideUnits() []system.Stat {
-	if len(m.Groups) == 0 {
-		return nil
-	}
 	found := m.InUserSlice()
 	for _, pid := range carriers(m) {
 		stem, _, _ := system.GrantOfProcess(pid)

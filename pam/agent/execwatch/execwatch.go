@@ -30,8 +30,8 @@ type Watch struct {
 	isInstalled, isBlind atomic.Bool
 }
 
-// New watches the programs at paths, which need not exist. It calls started with the file name of each one that
-// starts. The process may be gone by then. If the kernel has dropped events, program is "".
+// New returns a Watch for the programs at paths, which need not exist. From the first Refresh on, it calls started with
+// the file name of each one that starts. The process may be gone by then. If the kernel has dropped events, pid is 0.
 func New(paths []string, started func(program string, pid int)) *Watch {
 	w := &Watch{paths: paths, started: started}
 	var err error
@@ -39,12 +39,11 @@ func New(paths []string, started func(program string, pid int)) *Watch {
 	if err == nil {
 		w.events = os.NewFile(uintptr(w.fd), "fanotify")
 	}
-	w.Refresh()
 	return w
 }
 
 // Refresh starts to watch the programs that were installed or replaced since the last call. It is not safe for
-// concurrent use.
+// concurrent use, and blocks on a hung file system.
 func (w *Watch) Refresh() {
 	if !w.changes.Changed() {
 		return
@@ -81,18 +80,17 @@ func (w *Watch) Run(ctx context.Context) {
 	})
 }
 
-// Drain handles the events that are waiting.
+// Drain handles the events that are waiting, but not those that arrive meanwhile. It blocks on a hung file system.
 func (w *Watch) Drain() {
 	w.reading.Lock()
 	defer w.reading.Unlock()
-	for w.events != nil {
+	waiting, _ := unix.IoctlGetUint32(w.fd, unix.TIOCINQ) // FIONREAD; 0 without fanotify
+	for range waiting / unix.FAN_EVENT_METADATA_LEN {
 		var event unix.FanotifyEventMetadata
 		var buffer [unix.FAN_EVENT_METADATA_LEN]byte
 		if _, err := unix.Read(w.fd, buffer[:]); err != nil {
-			if err != unix.EAGAIN { // the kernel drops an event if it cannot open its file for us
-				w.started("", 0)
-			}
-			return
+			w.started("", 0) // the kernel drops an event if it cannot open its file for us
+			continue
 		}
 		_, _ = binary.Decode(buffer[:], binary.NativeEndian, &event) // the sizes match
 

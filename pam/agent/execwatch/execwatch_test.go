@@ -15,6 +15,7 @@ func TestOnlyStartsOfTheProgramAreReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "docker")
 	var got, want []string
 	w := New([]string{path}, func(program string, pid int) { got = append(got, fmt.Sprint(program, " ", pid)) })
+	w.Refresh()
 	if w.IsInstalled() || w.IsBlind() {
 		t.Error("a missing program counts as installed")
 	}
@@ -36,5 +37,28 @@ func TestOnlyStartsOfTheProgramAreReported(t *testing.T) {
 	}
 	if !slices.Equal(got, want) || !w.IsInstalled() || w.IsBlind() {
 		t.Errorf("got %q, want %q; installed: %v, blind: %v", got, want, w.IsInstalled(), w.IsBlind())
+	}
+}
+
+func TestDrainReturnsWhileProgramsKeepStarting(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "docker")
+	run := func(program string, args ...string) {
+		if out, err := exec.Command(program, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	run("install", "/bin/true", path)
+	handled := 0
+	w := New([]string{path}, func(string, int) {
+		if handled++; handled < 10 {
+			run(path)
+		}
+	})
+	w.Refresh()
+	run(path)
+	run(path)
+	w.Drain()
+	if handled != 2 {
+		t.Errorf("handled %d events, want the 2 that were waiting", handled)
 	}
 }
