@@ -38,7 +38,8 @@ func TestAStoppedScanIsNeverCutFromAReportOrItsSummary(t *testing.T) {
 }
 
 func TestSetuidRootComesBeforeOtherSetuidFiles(t *testing.T) {
-	for _, root := range []string{"planted: /z: setuid, mode 4755", "changed: /z: setuid, mode 6755 of 0:4, was mode 0755 of 1:1"} {
+	for _, root := range []string{"planted: /z: setuid, mode 4755", "changed: /z: setuid, mode 6755 of 0:4, was mode 0755 of 1:1",
+		"planted: /z: setuid, mode 0755: setuid, mode 4755"} {
 		r := Residue{Findings: []string{"planted: /a: setuid, mode 4755 of 1000:1000", "planted: /b: setuid, mode 2755 of 0:42",
 			"removed: /c: setuid, mode 4755", root}}
 		if items := r.Items(100); items[0] != root {

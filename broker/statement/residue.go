@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Residue lists the changes that a host found when it scanned itself after a grant, such as a new sudo rule. Use
@@ -62,14 +61,6 @@ func (f Finding) rank() int {
 		kind = slices.Index(findingKinds, "group")
 	}
 	return kind*len(changes) + max(0, slices.Index(changes, f.Change))
-}
-
-// IsLesserSetuid reports whether a host's line about a setuid or setgid file shows that the file is not setuid root.
-func IsLesserSetuid(line string) bool {
-	var mode, uid uint32
-	parts := strings.SplitN(line, ": ", 3)
-	n, _ := fmt.Sscanf(strings.TrimPrefix(parts[len(parts)-1], "setuid, "), "mode %o of %d", &mode, &uid) // root is not named
-	return n > 0 && (mode&0o4000 == 0 || uid != 0)
 }
 
 // Cut returns a copy of r with at most the given number of findings, and counts the others in More. It keeps the first

@@ -186,3 +186,14 @@ func ParseFinding(line string) Finding {
 	}
 	return f
 }
+
+// IsLesserSetuid reports whether a host's line about a setuid or setgid file shows that the file is not setuid root.
+func IsLesserSetuid(line string) bool {
+	parts := strings.Split(line, ": ")
+	if len(parts) != 3 { // the file's name could imitate a mode
+		return false
+	}
+	var mode, uid uint32
+	n, _ := fmt.Sscanf(strings.TrimPrefix(parts[2], "setuid, "), "mode %o of %d", &mode, &uid) // root is not named
+	return n > 0 && (mode&0o4000 == 0 || uid != 0)
+}
