@@ -37,9 +37,10 @@ import (
 // machine is a host on which a test starts agents.
 type machine struct {
 	*hosttest.Machine
-	visudo        string // another program in its place
-	brokerAddress string // the broker; nobody when empty
-	runDir        string // in place of Dir/run
+	visudo        string   // another program in its place
+	brokerAddress string   // the broker; nobody when empty
+	runDir        string   // in place of Dir/run
+	clients       []string // the paths of container clients
 	runSpace      *reserve.Headroom
 	reportsRunDir string // with it, the agent marks the disk as in use
 	limits        ledger.Limits
@@ -98,8 +99,8 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys,
 		Pieces: pieces, Clock: clocks, Log: log})
 	a.Agent, err = New(m.T.Context(), Config{
-		Recorder: recorder,
-		Ledger:   l, AgentDir: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),
+		Recorder: recorder, ContainerClients: m.clients,
+		Ledger: l, AgentDir: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),
 		Tools: sudoers.Tools{Visudo: cmp.Or(m.visudo, "/usr/sbin/visudo"), Cvtsudoers: "/usr/bin/cvtsudoers"},
 		Clock: clocks, Log: log, RunDir: runDir, RunSpace: m.runSpace, BootID: m.BootID, OwnProcs: m.ownProcs(), Helper: hosttest.HelperUID,
 		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return []statement.Account{"backup"} },
