@@ -158,10 +158,10 @@ type countedEnds struct {
 	all, waiting int
 }
 
-func (c *countedEnds) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, extra statement.Extra) {
+func (c *countedEnds) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, workLeft bool, notes ...string) {
 	c.all++
 	if c.passOn {
 		c.waiting++
-		c.Reporter.Ended(grant, how, sessions, processes, extra)
+		c.Reporter.Ended(grant, how, sessions, processes, workLeft, notes...)
 	}
 }

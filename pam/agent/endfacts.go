@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/daemons"
 	"pim-ssh/pam/agent/endnotes"
 	"pim-ssh/pam/agent/ledger"
@@ -105,9 +104,9 @@ func (a *Agent) noteKilledMembers(w *window, killed []system.Stat) {
 	}
 }
 
-// finalNotes returns all notes for the report of a grant's end, and how many processes were killed outside the
-// sessions.
-func (a *Agent) finalNotes(w *window, g ledger.Grant) (_ statement.Extra, killed int) {
+// finalNotes returns all notes for the report of a grant's end, and whether work may continue. It also returns how
+// many processes were killed outside the sessions.
+func (a *Agent) finalNotes(w *window, g ledger.Grant) (notes []string, continues bool, killed int) {
 	outside := slices.DeleteFunc(slices.Clone(w.termination.Outside), system.Stat.IsRunning)
 	a.noteKilledMembers(w, outside)
 
@@ -135,6 +134,6 @@ func (a *Agent) finalNotes(w *window, g ledger.Grant) (_ statement.Extra, killed
 		stems = append(stems, base.Extends.Stem())
 	}
 	a.callClients(a.clients.Drain)
-	notes, continues := a.facts.Notes(stems...)
-	return statement.EndExtra(append(notes, a.notesOnEnd(g, w.termination.Daemons)...), continues), len(outside)
+	notes, continues = a.facts.Notes(stems...)
+	return append(notes, a.notesOnEnd(g, w.termination.Daemons)...), continues, len(outside)
 }

@@ -205,9 +205,9 @@ func (c *eventCounter) GrantOpening(g broker.Grant, under *policy.Document) {
 	c.Observer.GrantOpening(g, under)
 }
 
-func (c *eventCounter) Ended(stem broker.Stem, how storage.EndedHow, sessions, processes int, extra statement.Extra) {
+func (c *eventCounter) Ended(stem broker.Stem, how storage.EndedHow, sessions, processes int, workLeft bool, notes ...string) {
 	c.ends++
-	c.Observer.Ended(stem, how, sessions, processes, extra)
+	c.Observer.Ended(stem, how, sessions, processes, workLeft, notes...)
 }
 
 func (c *eventCounter) GrantOpened(g broker.Grant) { c.Observer.GrantOpened(g); c.afterChange() }

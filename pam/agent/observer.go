@@ -97,7 +97,7 @@ func (a *Agent) reportEndOnce(w *window) {
 		return
 	}
 	if g.Tombstone != nil && (isNew || sessions > 0) {
-		notes, outside := a.finalNotes(w, g)
-		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes+outside, notes)
+		notes, continues, outside := a.finalNotes(w, g)
+		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes+outside, continues, notes...)
 	}
 }

@@ -166,9 +166,10 @@ func (r *Reporter) Refused(service string, account statement.Account, grant brok
 
 // Ended reports that a grant is over on this host, and how many sessions and processes ended with it. The brokers then
 // count this host as done, which the user who revoked the grant is waiting for.
-func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, extra statement.Extra) {
+func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, workLeft bool, notes ...string) {
 	r.sudoRuns.putEnd(grant, statement.Report{What: statement.GrantEnded, Grant: string(grant.Grant()), Service: "pim-hostd",
-		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes, Extra: extra})
+		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes,
+		Extra: statement.EndExtra(notes, workLeft)})
 }
 
 // levelAlert is the log level for events that need immediate attention. It maps to journald's alert priority.

@@ -198,7 +198,7 @@ func TestEndsOvertakeRoutineReports(t *testing.T) {
 func TestAnEndThatOvertakesSaysSoAndComesAgainInItsTurn(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionOpened, 20)
-	h.Ended(broker.GrantID(someGrant).Stem(), storage.EndedHow(broker.EndedByRevoke), 2, 5, "")
+	h.Ended(broker.GrantID(someGrant).Stem(), storage.EndedHow(broker.EndedByRevoke), 2, 5, false)
 	h.Flush()
 	h.send(1, true)
 	h.restart()

@@ -274,13 +274,13 @@ func TestAGrantsLastSudoRunIsReportedBeforeTheEndThatClosesItsAccount(t *testing
 			m.WriteFile(a.sudoRuns.file.Path, sudoLogEntry(now, 0, 6, "accept", "root", "/x"), 0o600)
 			a.sudoRuns.sessionStarted(system.Session{N: 1, Stem: stem, Service: "sudo", Caller: "alice", Account: "root",
 				Asked: now.UnixNano(), Opened: statement.TimeOf(now), Connected: true, Cmdline: "sudo\x00/x\x00"})
-			a.Ended(stem, "revoke", 0, 0, "")
+			a.Ended(stem, "revoke", 0, 0, false)
 			send("ended revoked" + statement.WhyAhead)
 			c.then(a)
 			send("ended revoked"+statement.WhyAhead, "ran /x", "ended "+statement.WhyCaughtUp)
 
 			sent = nil
-			a.Ended(stem, "revoke", 0, 0, "") // nothing waits any more
+			a.Ended(stem, "revoke", 0, 0, false) // nothing waits any more
 			send("ended revoked")
 		})
 	}
@@ -295,12 +295,12 @@ func TestTheEndOfAGrantWaitsForTheLinesThatTheLastAgentLeft(t *testing.T) {
 	m.WriteFile(m.AgentDir().Path("sudo.json"), sudoLogEntry(ran, 10, 16, "accept", "root", "/unread"), 0o600)
 	m.Clock.Pass(time.Minute)
 	a := startReporter(m, Config{})
-	a.Ended(stem, "revoke", 0, 0, "")
+	a.Ended(stem, "revoke", 0, 0, false)
 	for range 3 {
 		a.sudoRuns.poll()
 		m.Clock.Pass(maxWait)
 	}
-	a.Ended(stem, "revoke", 0, 0, "") // nothing waits any more
+	a.Ended(stem, "revoke", 0, 0, false) // nothing waits any more
 	a.Flush()
 	var got []string
 	for _, r := range m.Reports() {

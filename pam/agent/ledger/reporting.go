@@ -54,8 +54,9 @@ type Reports interface {
 	Put(statement.Report)
 	// Refused reports that somebody was refused; grant may be empty.
 	Refused(service string, account statement.Account, grant broker.Stem, why string)
-	// Ended reports that a grant is over on this host, and how many sessions and processes ended with it.
-	Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, extra statement.Extra)
+	// Ended reports that a grant is over on this host, and how many sessions and processes ended with it. workLeft
+	// means that the notes say that work from the grant may continue.
+	Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, workLeft bool, notes ...string)
 	// HasRoom reports whether the queue can take one more report without dropping another.
 	HasRoom() bool
 }

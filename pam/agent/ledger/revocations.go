@@ -73,7 +73,7 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	err := l.saveTombstone(request, t)
 	// A withdrawn request had no grant, so nobody waits for a report.
 	if err == nil && !wasKnown && t.How != storage.EndedHow(broker.EndedByWithdraw) && r.reports.HasRoom() {
-		r.reports.Ended(stem, t.How, 0, 0, "")
+		r.reports.Ended(stem, t.How, 0, 0, false)
 	}
 	return err
 }
