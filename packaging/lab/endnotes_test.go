@@ -83,6 +83,7 @@ func (s fullLab) clientIsReportedEverywhere(t *testing.T) {
 	const note = "a session ran docker, kubectl: " + mayContinue
 	wantWords(t, s.end(t, grant), "db1: "+note)
 	s.awaitOutput(t, "db1: "+note, "alice", "show", grant).Want(t, 0)
+	s.awaitOutput(t, `"work_left":["db1"]`, "alice", "show", grant, "--json").Want(t, 0)
 	s.awaitOutput(t, note, "frank", "audit", "show", grant).Want(t, 0)
 	s.awaitOutput(t, "work may continue unrecorded on db1", "frank", "audit", "grants").Want(t, 0)
 	played := s.awaitOutput(t, "verified: ", "frank", "audit", "play", grant, "--identity", "recordings.key", "--text")
@@ -182,6 +183,14 @@ func (s fullLab) stoppedMonitorIsReported(t *testing.T) {
 	wantWords(t, s.end(t, grant), "run as deploy: podman system migrate", "accept: [user_services deploy]",
 		"stopped dnf, so packages may be half installed")
 	shell.Wait(t, timeout)
+
+	// Under root, each helper's own account needs the repair.
+	grant = s.rootGrant(t, "web1", "10m")
+	said := s.ssh(t, "alice", "alice@web1", "sudo sh -c 'for user in bob carol; do runuser -u $user -- setsid -f conmon 7927"+detached+
+		"; done; until [ $(pgrep -cx conmon) = 2 ]; do :; done'").Want(t, 0).Err
+	wantWords(t, said, "to keep a rootless container running")
+	wantWords(t, s.pim(t, "alice", "cancel", grant, "--wait", "1m", "--json").Want(t, 0).Out,
+		`"end_notes":["web1: stopped the helpers of rootless podman; to repair it, run as bob, carol: `)
 }
 
 // awaitLateLoginsOver waits until the agent no longer kills a new process outside the grant that has its group.

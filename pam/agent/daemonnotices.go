@@ -32,10 +32,11 @@ const (
 // daemonNotice returns the warning about daemons that were started in an account under a grant.
 func (a *Agent) daemonNotice(found []system.Stat, grant broker.Stem, account statement.Account) string {
 	advice := "to keep a service running, start it as root with systemctl or systemd-run --scope"
-	if account != "root" && slices.ContainsFunc(found, daemons.IsPodmanHelper) {
-		advice = "to keep a rootless container running, start it outside this grant"
-		if a.isGrantOnly(account) {
-			advice = fmt.Sprintf(endnotes.KeepContainers, account)
+	for _, p := range found {
+		if owner := a.rootlessAccount(p, account); a.isGrantOnly(owner) {
+			advice = fmt.Sprintf(endnotes.KeepContainers, owner)
+		} else if owner != "" {
+			advice = "to keep a rootless container running, start it outside this grant"
 		}
 	}
 	return fmt.Sprintf("pim-ssh: %s will be stopped when %s ends; %s", daemons.Names(found), grant.Grant(), advice)

@@ -2,11 +2,13 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/daemons"
 	"pim-ssh/pam/agent/endnotes"
 	"pim-ssh/pam/agent/ledger"
@@ -67,15 +69,34 @@ func (a *Agent) noteDamage(stem broker.Stem, s system.Session, all daemons.Proce
 			a.facts.Add(endnotes.Dpkg, p.Name, stem)
 		case daemons.UsesRPM(p):
 			a.facts.Add(endnotes.RPM, p.Name, stem)
-		case daemons.IsPodmanHelper(p) && s.Account != "root":
-			a.facts.Add(endnotes.Monitor, string(s.Account), stem)
-			if a.isGrantOnly(s.Account) {
-				a.facts.Add(endnotes.SharedMonitor, string(s.Account), stem)
+		}
+		if account := a.rootlessAccount(p, s.Account); account != "" {
+			a.facts.Add(endnotes.Monitor, string(account), stem)
+			if p.Name == "conmon" && a.isGrantOnly(account) { // only a container has a monitor
+				a.facts.Add(endnotes.SharedMonitor, string(account), stem)
 			}
-		case daemons.IsPodmanHelper(p) && p.Name != "conmon": // only rootless podman has a pause process
-			a.facts.Add(endnotes.Monitor, "the account that ran it", stem)
 		}
 	}
+}
+
+// rootlessAccount returns the account of a helper of rootless podman, or "" for any other process. Under root, that
+// need not be the session's account.
+func (a *Agent) rootlessAccount(p system.Stat, ofSession statement.Account) statement.Account {
+	if !daemons.IsPodmanHelper(p) {
+		return ""
+	}
+	uid, err := system.RealUID(p.PID)
+	if err != nil || uid == 0 {
+		return ""
+	}
+	local, _ := storage.Wait(&a.inspections, func() (system.Passwd, error) { return system.ReadPasswd("/etc/passwd") })
+	if i := slices.IndexFunc(local, func(account system.Account) bool { return account.UID == uid }); i >= 0 {
+		return statement.Account(local[i].Name)
+	}
+	if ofSession != "root" {
+		return ofSession
+	}
+	return statement.Account(fmt.Sprint("uid ", uid))
 }
 
 // noteVictims remembers what the end of a grant is about to kill. It does so once for each termination.

@@ -218,18 +218,29 @@ func (g *GrantReports) ReadEndedOn(ctx context.Context) ([]broker.EndedOn, error
 	return g.endedOn(), err
 }
 
-// NotesOnEnd returns the remarks that hosts attached to their verified reports that the grant has ended. Each line has
-// the form "HOST: NOTE".
-func (g *GrantReports) NotesOnEnd() (lines []string) {
+// EndNotes are the remarks that hosts attached to their verified reports that a grant has ended.
+type EndNotes struct {
+	Lines    []string             `json:"end_notes,omitempty"` // each has the form "HOST: NOTE"
+	WorkLeft []statement.HostName `json:"work_left,omitempty"` // the hosts on which work may continue, unrecorded
+}
+
+// NotesOnEnd returns the remarks in the reports that were read so far. g may be nil.
+func (g *GrantReports) NotesOnEnd() (notes EndNotes) {
+	if g == nil {
+		return notes
+	}
 	for _, r := range g.signed {
 		for _, note := range statement.NotesIn(r) {
-			lines = append(lines, string(r.Host)+": "+note)
+			notes.Lines = append(notes.Lines, string(r.Host)+": "+note)
+		}
+		if r.LeavesWork() && !slices.Contains(notes.WorkLeft, r.Host) {
+			notes.WorkLeft = append(notes.WorkLeft, r.Host)
 		}
 	}
-	if more := len(lines) - api.MaxListedHosts; more > 0 {
-		return append(lines[:api.MaxListedHosts], fmt.Sprintf("and %d more notes: pim-ssh audit show %s", more, g.id))
+	if more := len(notes.Lines) - api.MaxListedHosts; more > 0 {
+		notes.Lines = append(notes.Lines[:api.MaxListedHosts], fmt.Sprintf("and %d more notes: pim-ssh audit show %s", more, g.id))
 	}
-	return lines
+	return notes
 }
 
 // endedOn returns the verified reports of the grant's end, by host. A host may report the end twice.

@@ -31,6 +31,7 @@ type endJSON struct {
 	EndedOn    []broker.EndedOn     `json:"ended_on,omitempty"`
 	Unanswered []statement.HostName `json:"unanswered,omitempty"`
 	Revocation *revocationJSON      `json:"revocation,omitzero"`
+	reader.EndNotes
 
 	OtherGrants []broker.GrantID `json:"other_grants,omitempty"` // after a revocation: the user's remaining grants on those hosts
 
@@ -165,6 +166,7 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 
 	n := watcher.awaitAll(ctx, c, grants, cmp.Or(timeout, hostsTimeout), flags.noWait)
 	out.Revocation = newRevocationJSON(n)
+	out.EndNotes = watcher.reports.NotesOnEnd()
 	if n.End != nil && !flags.noWait {
 		out.addHosts(*n.End)
 		if !c.JSON() {

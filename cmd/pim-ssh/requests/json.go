@@ -44,6 +44,8 @@ type requestJSON struct {
 	// here.
 	Unverified []statement.Person `json:"unverified_decisions,omitempty"`
 
+	reader.EndNotes // set only by pim-ssh show
+
 	// Activity lists what hosts reported under the grant, such as logins and sudo commands. ActivityVerdict says how
 	// far that list could be verified. Only pim-ssh show sets them, and only for a granted request.
 	Activity        []hosts.Activity `json:"activity,omitempty"`
@@ -79,6 +81,9 @@ type grantJSON struct {
 	Phase    broker.Phase        `json:"phase"`
 	EndedBy  statement.Person    `json:"ended_by"` // empty if nobody ended the grant, or if unknown
 	EndedOn  []broker.EndedOn    `json:"ended_on,omitempty"`
+
+	reader.EndNotes // set only by pim-ssh show
+
 	// Activity lists what hosts reported under the grant, such as logins and sudo commands. Only pim-ssh show sets it.
 	Activity []hosts.Activity `json:"activity,omitempty"`
 

@@ -140,6 +140,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		out.Activity = hosts.ActivityIn(d.activity)
 		out.ActivityVerdict = d.activity.Verdict
 		out.EndedOn = endedOn(ctx, c, d.reports)
+		out.EndNotes = d.reports.NotesOnEnd()
 		out.EndedWhy = d.whyRevoked
 		out.Revocation = newRevocationJSON(d.confirmation)
 		return c.Term.JSON(out)
@@ -150,6 +151,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	out.Activity = hosts.ActivityIn(d.activity)
 	out.ActivityVerdict = d.activity.Verdict
 	out.Brokers = &unverified
+	out.EndNotes = d.reports.NotesOnEnd()
 	out.EndedWhy = d.whyRevoked
 	out.Revocation = newRevocationJSON(d.confirmation)
 	out.Continues = related.continuation(r.Dossier.Stem(), now)
@@ -171,9 +173,7 @@ func Page(ctx context.Context, c *cli.Connection, r client.Request, related Rela
 func (d details) card(ctx context.Context, c *cli.Connection) term.Card {
 	card := requestview.CardWithReason(ctx, c, d.Request, d.whyRevoked)
 	card = d.confirmation.AddTo(card)
-	if d.reports != nil {
-		card = card.With([]term.Field{{Label: "at end", Lines: d.reports.NotesOnEnd(), Tone: term.Waiting}})
-	}
+	card = card.With([]term.Field{{Label: "at end", Lines: d.reports.NotesOnEnd().Lines, Tone: term.Waiting}})
 	return card.With(hosts.ActivityFields(c, d.activity))
 }
 

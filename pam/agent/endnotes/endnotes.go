@@ -35,7 +35,7 @@ const (
 // KeepContainers is the advice for rootless containers in a role's account. Its argument is the account.
 const KeepContainers = "to keep the containers of %[1]s running, add accept: [user_services %[1]s] to " +
 	"/etc/pim-ssh/host.yaml (after mkdir -p /etc/pim-ssh), and run as root: pim-hostd enforce && " +
-	"loginctl enable-linger %[1]s"
+	"loginctl enable-linger %[1]s; any work in that account can then outlive a grant"
 
 // sentences has the note for each kind, the most important first.
 var sentences = []struct {
@@ -43,7 +43,7 @@ var sentences = []struct {
 	continues bool
 	format    string
 }{
-	{Client, true, "a session ran %s: work that it started in containers may continue, unrecorded"},
+	{Client, true, "a session ran %s: work that it started in containers may continue, unrecorded; check with docker ps, docker top or the like"},
 	{Moved, true, "processes left the grant's cgroup and may continue, unrecorded: %s"},
 	{Unknown, true, "cannot tell whether work continues in a container or another cgroup, unrecorded: %s"},
 	{Dpkg, false, "stopped %s, so packages may be half installed; run as root: dpkg --configure -a, and then repeat " +
