@@ -29,7 +29,7 @@ printf '[containers]\npids_limit = 0\n' >"$tree/etc/containers/containers.conf.d
 pack() { # IMAGE PACKAGE ...: pack the files of these packages, and the libraries that their programs need
   chroot "$tree" bash -euo pipefail -s "$@" <<'SCRIPT'
 files=$(dpkg -L "${@:2}" | grep '^/' | grep -vE '^/(\.$|usr/share/(doc|man|locale|info))' | xargs -d '\n' ls -d 2>/dev/null || true)
-libraries=$(grep -E '^/usr/s?bin/' <<<"$files" | xargs ldd 2>/dev/null | grep -oE '/lib(64)?/[^ ]+' | sort -u | sed 's|^|/usr|' || true)
+libraries=$(grep -E '^/usr/s?bin/|[.]so$' <<<"$files" | xargs ldd 2>/dev/null | grep -oE '/lib(64)?/[^ ]+' | sort -u | sed 's|^|/usr|' || true)
 { echo "$files"; echo "$libraries"; xargs realpath <<<"$libraries"; printf '%s\n' /bin /lib /lib64 /tmp; } | sort -u |
   tar -cf "/srv/images/$1.tar" --no-recursion --ignore-failed-read -T -
 SCRIPT
@@ -37,7 +37,7 @@ SCRIPT
 
 mkdir -p "$tree/srv/images"
 pack busybox busybox
-pack debian base-files bash coreutils dash grep login mount passwd sed util-linux
+pack debian base-files bash coreutils dash grep libpam-modules libpam-modules-bin login mount passwd sed sudo util-linux
 
 links=$(mktemp -d)
 for name in $(chroot "$tree" busybox --list | grep -vx busybox); do ln -s busybox "$links/$name"; done

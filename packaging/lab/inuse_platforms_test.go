@@ -15,14 +15,16 @@ import (
 // twins are two hosts with the same software and jobs. db1 gets pim-ssh, and web1 stays as it is.
 type twins struct {
 	fullLab
-	hasSudoRS bool
+	hasSudoRS, hasContainers bool
 }
 
 const dhcpLease = 30 * time.Second
 
 func TestPlatformHostInUse(t *testing.T) {
 	t.Parallel()
-	for system, records := range map[string][]string{"in-use": {"false", "required"}, "in-use-sudo-rs": {"false"}} {
+	for system, records := range map[string][]string{
+		"in-use": {"false", "required"}, "in-use-sudo-rs": {"false"}, "in-use-containers": {"required"},
+	} {
 		t.Run(system, func(t *testing.T) {
 			parallel(t)
 			s := newTwins(t, system)
@@ -33,6 +35,9 @@ func TestPlatformHostInUse(t *testing.T) {
 			}
 			s.rollOut(t)
 			for _, record := range records {
+				if s.hasContainers {
+					t.Run("containers", func(t *testing.T) { s.workWithContainers(t, "record-"+record) })
+				}
 				t.Run("record="+record, func(t *testing.T) { s.work(t, "record-"+record) })
 			}
 		})
@@ -40,7 +45,7 @@ func TestPlatformHostInUse(t *testing.T) {
 }
 
 func newTwins(t *testing.T, system string) twins {
-	s := twins{hasSudoRS: strings.HasSuffix(system, "sudo-rs")}
+	s := twins{hasSudoRS: strings.HasSuffix(system, "sudo-rs"), hasContainers: strings.HasSuffix(system, "containers")}
 	flags := []string{"--stock", "db1", "--stock", "web1", "--system", "db1=" + system, "--system", "web1=" + system,
 		"--system", "desk=" + system}
 	if s.hasSudoRS {
@@ -65,6 +70,9 @@ func newTwins(t *testing.T, system string) twins {
 			s.Put(t, host, "/root/keys/"+key, 0o644, s.Get(t, "desk", "/root/"+key))
 		}
 		s.sh(t, host, string(read(t, "testdata/inuse/host.sh")))
+		if s.hasContainers {
+			s.sh(t, host, string(read(t, "testdata/inuse/containers.sh")))
+		}
 	}
 	return s
 }
@@ -85,11 +93,15 @@ func (s twins) rollOut(t *testing.T) {
 
 // work compares the hosts under one grant, and after its end.
 func (s twins) work(t *testing.T, role string) {
+	before := s.whatWeSay(t, role)
 	grant := s.grant(t, "alice", role+"@db1", "1h", "bob")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n true")
 	s.compare(t, slices.Concat(jobs, tasks)...)
+	done := slices.Clone(tasks)
 	for _, r := range repairs {
-		s.compare(t, task{in: r.in, line: r.line})
+		k := task{in: r.in, line: r.line, leaves: r.leaves}
+		s.compare(t, k)
+		done = append(done, k)
 		for _, host := range bothHosts {
 			s.awaitSuccess(t, host, "root", r.works)
 		}
@@ -97,6 +109,7 @@ func (s twins) work(t *testing.T, role string) {
 
 	said := s.pim(t, "alice", "cancel", grant, "--wait", "1m").Want(t, 0).Err
 	ended := time.Now()
+	s.awaitResidueCheck(t, grant)
 	s.sh(t, "db1", "rm -f /tmp/cron-of-*")
 	for _, r := range repairs {
 		after := task{in: asService, line: r.works}
@@ -118,6 +131,21 @@ func (s twins) work(t *testing.T, role string) {
 	s.awaitSuccess(t, "db1", "root", "test -e /tmp/cron-of-postgres -a -s /tmp/cron-of-borg")
 	wantWords(t, s.pim(t, "alice", "show", grant).Want(t, 0).Out, "restarted DHCP client")
 	s.sh(t, "db1", "pim-hostd doctor")
+	s.wantReported(t, before, role, grant, done)
+}
+
+// workWithContainers compares the hosts under two grants. The first leaves only images and containers behind, and the
+// second changes the runtimes' settings.
+func (s twins) workWithContainers(t *testing.T, role string) {
+	for _, all := range [][]task{containerTasks, containerSettings} {
+		before := s.whatWeSay(t, role)
+		grant := s.grant(t, "alice", role+"@db1", "1h", "bob")
+		s.awaitSuccess(t, "db1", "alice", "sudo -n true")
+		s.compare(t, all...)
+		t.Log(s.pim(t, "alice", "cancel", grant, "--wait", "1m").Want(t, 0).Err)
+		s.compare(t, containersRunOn...)
+		s.wantReported(t, before, role, grant, all)
+	}
 }
 
 func (s twins) run(t *testing.T, host string, k task) labtest.Result {
@@ -155,9 +183,10 @@ func TestPlatformManualListsTheDifferences(t *testing.T) {
 	_, table, _ := strings.Cut(section, "|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 
-	// A role with groups has its tests in groups_test.go. Cockpit is not installed in the lab.
-	known := []string{daemonsEnd, "`groups`", "Cockpit"}
-	for _, k := range tasks {
+	// A role with groups has its tests in groups_test.go, and rootless podman in endnotes_platforms_test.go. Cockpit is
+	// not installed in the lab.
+	known := []string{daemonsEnd, "`groups`", "Rootless podman", "Cockpit"}
+	for _, k := range slices.Concat(tasks, containerTasks) {
 		if k.differs != "" {
 			known = append(known, k.differs)
 		}

@@ -8,6 +8,7 @@ type task struct {
 	in      string // the account that alice logs in to, or onDesk, asJob or asService
 	line    string
 	differs string // words from the first column of the manual's table
+	leaves  string // words from each change that the host must report afterwards, separated by spaces
 }
 
 const (
@@ -95,14 +96,14 @@ var tasks = []task{
 	{in: "root", line: `usermod -aG adm newbie && chsh -s /bin/sh newbie && su - newbie -c 'id -Gn'`},
 	{in: "root", line: `echo 'newbie ALL=NOPASSWD: /usr/bin/id' >/etc/sudoers.d/newbie && runuser -u newbie -- sudo -n id -un`, differs: "A new sudo rule"},
 	{in: "root", line: `rm /etc/sudoers.d/newbie && userdel -rf newbie`},
-	{in: "root", line: `chfn -f Database postgres && runuser -l postgres -c pwd`},
+	{in: "root", line: `chfn -f Database$$ postgres && runuser -l postgres -c pwd`, leaves: "/etc/passwd:postgres"},
 	{in: "root", line: `pkexec --user postgres id -un; echo $?`},
 	{in: "alice", line: `sudo apt-get -qq check && sudo DEBIAN_FRONTEND=noninteractive dpkg-reconfigure cron >/dev/null`},
 
 	// cron and at
-	{in: "alice", line: `echo '@daily true' | sudo crontab - && sudo crontab -l`},
-	{in: "alice", line: `echo '@daily true' | sudo crontab -u www-data - && sudo crontab -u www-data -l`},
-	{in: "alice", line: `echo true | sudo at tomorrow && sudo atq | wc -l`},
+	{in: "alice", line: `echo '@daily true' | sudo crontab - && sudo crontab -l`, leaves: "crontabs/root"},
+	{in: "alice", line: `echo '@daily true' | sudo crontab -u www-data - && sudo crontab -u www-data -l`, leaves: "crontabs/www-data"},
+	{in: "alice", line: `echo true | sudo at tomorrow && sudo atq | wc -l`, leaves: "atjobs/a atjobs/.SEQ"},
 	{in: "alice", line: `sudo crontab -u postgres -l`, differs: "`crontab`"},
 	{in: "alice", line: `sudo grep touch /var/spool/cron/crontabs/postgres`},
 
@@ -150,14 +151,15 @@ type repair struct {
 	in, line string
 	works    string // succeeds for as long as the daemon does its job
 	stopped  string // the name under which it is reported, if it ends with the grant
+	leaves   string // as in task, if it keeps running
 	undo     string
 }
 
 var repairs = []repair{
-	{in: "alice", line: `sudo sh -c 'ifdown host0; ifup host0' >/dev/null 2>&1`, works: `pgrep -x 'dhclient|dhcpcd' >/dev/null`},
+	{in: "alice", line: `sudo sh -c 'ifdown host0; ifup host0' >/dev/null 2>&1`, works: `pgrep -x 'dhclient|dhcpcd' >/dev/null`, leaves: "dhc"},
 	{in: "alice", line: `sudo umount /mnt/data && sudo mount -a`, works: `ls /mnt/data/`, stopped: "bindfs",
 		undo: `umount -l /mnt/data; systemctl restart /mnt/data`},
-	{in: "alice", line: `sudo systemd-run -q --scope bindfs /srv/data /opt`, works: `ls /opt/file`, undo: `umount /opt`},
+	{in: "alice", line: `sudo systemd-run -q --scope bindfs /srv/data /opt`, works: `ls /opt/file`, leaves: "bindfs", undo: `umount /opt`},
 	{in: "postgres", line: `pg_ctlcluster ` + cluster + ` main stop --force && pg_ctlcluster ` + cluster + ` main start >/dev/null`,
 		works: `pg_isready`, stopped: "postgres", undo: `pg_ctlcluster --skip-systemctl-redirect ` + cluster + ` main stop; pg_ctlcluster ` + cluster + ` main restart`},
 	{in: "root", line: `systemctl stop supervisor && supervisord`, works: `supervisorctl version`, stopped: "supervisord",

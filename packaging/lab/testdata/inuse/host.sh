@@ -11,7 +11,8 @@ authorize() { # ACCOUNT LINE
 
 # Engineers have standing root.
 for account in root postgres deploy; do authorize $account "$(cat /home/alice/.ssh/authorized_keys)"; done
-groupadd -r -U erin docker
+groupadd -rf docker
+gpasswd -a erin docker
 
 useradd -m borg
 useradd -m -s /bin/sh scheduler
