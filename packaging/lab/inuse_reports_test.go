@@ -31,9 +31,9 @@ func (s fullLab) whatWeSay(t *testing.T, role string) (said statements) {
 	}
 
 	for _, a := range jsonLines[struct{ Rule, Text string }](t, s.pim(t, "frank", "alerts", "--json").Out) {
-		// The test takes more grants than a user would, and pg_basebackup can send more than a recording may hold.
+		// The test requests and approves faster than people do, and pg_basebackup can send more than a recording may hold.
 		isBackup := a.Rule == "recording_gap" && strings.Contains(a.Text, " as postgres: ")
-		if a.Rule != "many_activations" && !isBackup {
+		if a.Rule != "many_activations" && a.Rule != "fast_approval" && !isBackup {
 			said.alerts = append(said.alerts, a.Rule+": "+a.Text)
 		}
 	}
