@@ -177,10 +177,11 @@ func (s fullLab) installTool(t *testing.T, version string) {
 		[ $v != 1 ] || ln -s /usr/lib/systemd/system/tool.service /etc/systemd/system/alias.service`)
 }
 
-// awaitResidueCheck waits until the host has checked what a grant left behind.
+// awaitResidueCheck waits until the host has checked what a grant left behind. The host may first finish an earlier
+// scan and pause, and each scan has two minutes.
 func (s fullLab) awaitResidueCheck(t *testing.T, grant string) {
 	t.Helper()
-	wait.Within(t, "the check after "+grant, time.Minute, func() bool { return !s.watched(t, grant) })
+	wait.Within(t, "the check after "+grant, 5*time.Minute, func() bool { return !s.watched(t, grant) })
 }
 
 // watched reports whether db1 still has to check what a grant left behind.
