@@ -115,7 +115,7 @@ func (f hostPlan) printWaysToRoot(ctx context.Context, w io.Writer) {
 		list += "  perhaps more, because the scan failed: " + text.Printable(err.Error()) + "\n"
 	}
 	if list != "" {
-		fmt.Fprint(w, "\nthese still give root without a grant; the list has only the ways that pim-ssh knows "+
+		fmt.Fprint(w, "\nthese still give root without a grant; the list has only the ways that we know "+
 			"(for a full scan: pim-hostd standing):\n", list)
 	}
 }

@@ -87,7 +87,7 @@ func (r *guideReader) followAgentHints(t *testing.T) {
 			}
 		}
 	}
-	for _, want := range []string{"only the ways that pim-ssh knows", "gpasswd -d mallory empower", "gpasswd -d mallory microk8s"} {
+	for _, want := range []string{"only the ways that we know", "gpasswd -d mallory empower", "gpasswd -d mallory microk8s"} {
 		if !strings.Contains(enforced, want) {
 			t.Errorf("enforce does not say %q", want)
 		}

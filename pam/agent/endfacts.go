@@ -26,7 +26,7 @@ const inspectionWait = 2 * time.Second
 // callClients runs a method of a.clients that can block, and gives up on it after inspectionWait.
 func (a *Agent) callClients(call func()) {
 	if err := a.clientCalls.Do(func() error { call(); return nil }); err != nil {
-		a.noteUnwatched("pim-hostd timed out while watching for container clients")
+		a.noteUnwatched("the agent timed out while watching for container clients")
 	}
 }
 
@@ -34,7 +34,7 @@ func (a *Agent) callClients(call func()) {
 func (a *Agent) noteClient(program string, pid int) {
 	stem, name, err := system.GrantOfProcessOrParent(pid)
 	if err != nil {
-		a.noteUnwatched("a container client exited before pim-hostd saw who ran it")
+		a.noteUnwatched("a container client exited before the agent saw who ran it")
 	} else if stem != "" {
 		s, _ := a.sessions.byName(name)
 		a.facts.Add(endnotes.Client, program, append([]broker.Stem{stem}, s.Grants...)...)
