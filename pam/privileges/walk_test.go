@@ -56,8 +56,8 @@ func TestACrowdedDirectoryStarvesNoOther(t *testing.T) {
 
 func TestWhatAScanDidNotReachIsNoChange(t *testing.T) {
 	m := testMachine(t)
-	crowd(t, m, "/home/alice/%d", 2000)
-	for n := range 100 {
+	for n := range 100 { // mixed, because a tmpfs lists the newest files first
+		crowd(t, m, fmt.Sprint("/home/alice/", n, "-%d"), 20)
 		writeFile(t, m, fmt.Sprint("/home/alice/sh", n), "", 0o755|os.ModeSetuid)
 	}
 	whole := takeSnapshot(t, m)
