@@ -175,13 +175,13 @@ func (s fullLab) interruptedDpkgIsReported(t *testing.T) {
 }
 
 func (s fullLab) stoppedMonitorIsReported(t *testing.T) {
-	s.sh(t, "web1", "cp /bin/sleep /usr/bin/conmon; cp /bin/sleep /usr/bin/dnf")
+	s.sh(t, "web1", "cp /bin/sleep /usr/bin/conmon; cp /bin/sleep /usr/bin/aptitude")
 	grant := s.grant(t, "erin", "deployer@web1", "10m")
-	shell := s.Begin(t, "erin", "ssh", "-t", "deploy@web1", "setsid -f conmon 7925"+detached+"; dnf 7925")
+	shell := s.Begin(t, "erin", "ssh", "-t", "deploy@web1", "setsid -f conmon 7925"+detached+"; aptitude 7925")
 	shell.Expect(t, "conmon will be stopped when "+grant+" ends; to keep the containers of deploy running, add "+
 		"accept: [user_services deploy]", timeout)
 	wantWords(t, s.end(t, grant), "run as deploy: podman system migrate", "accept: [user_services deploy]",
-		"stopped dnf, so packages may be half installed")
+		"stopped aptitude, so packages may be half installed")
 	shell.Wait(t, timeout)
 
 	// Under root, each helper's own account needs the repair.

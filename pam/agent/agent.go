@@ -74,10 +74,11 @@ type Config struct {
 
 	// BreakglassCgroups is a pattern for the directories of break-glass units. It may be empty.
 	BreakglassCgroups string
-	// ContainerClients holds the paths of container runtimes' clients, and DpkgJournal is the directory in which dpkg
-	// keeps unfinished work. Both may be empty.
+	// ContainerClients holds the paths of container runtimes' clients. It may be empty.
 	ContainerClients []string
-	DpkgJournal      string
+	// PackageManagers, PackageJournal and PackageRepair come from configfiles.Packages. They may be empty.
+	PackageManagers               []string
+	PackageJournal, PackageRepair string
 	// RunSpace is the space that is reserved in /run. It may be nil.
 	RunSpace *reserve.Headroom
 
@@ -202,7 +203,7 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	a.clientCalls.Patience = inspectionWait
 	a.inspections.Patience = inspectionWait
 	a.clients = execwatch.New(c.ContainerClients, a.noteClient)
-	if a.facts, err = endnotes.Load(c.AgentDir); err != nil {
+	if a.facts, err = endnotes.Load(c.AgentDir, c.PackageRepair); err != nil {
 		a.log.Error("cannot read which grants ran container clients", "error", err)
 		a.facts.Add(endnotes.Unknown, "a file of pim-hostd was damaged", a.ledger.Stems()...)
 	}

@@ -64,11 +64,8 @@ func (a *Agent) saveFacts(ctx context.Context) {
 // noteDamage notes those of a session's processes that need a repair once they are killed.
 func (a *Agent) noteDamage(stem broker.Stem, s system.Session, all daemons.Processes) {
 	for _, p := range all {
-		switch {
-		case daemons.UsesDpkg(p):
-			a.facts.Add(endnotes.Dpkg, p.Name, stem)
-		case daemons.UsesRPM(p):
-			a.facts.Add(endnotes.RPM, p.Name, stem)
+		if slices.Contains(a.config.PackageManagers, p.Name) {
+			a.facts.Add(endnotes.Packages, p.Name, stem)
 		}
 		if account := a.rootlessAccount(p, s.Account); account != "" {
 			a.facts.Add(endnotes.Monitor, string(account), stem)
@@ -131,13 +128,13 @@ func (a *Agent) finalNotes(w *window, g ledger.Grant) (notes []string, continues
 	outside := slices.DeleteFunc(slices.Clone(w.termination.Outside), system.Stat.IsRunning)
 	a.noteKilledMembers(w, outside)
 
-	// If the timers killed the sessions before the agent could look, only dpkg's journal shows that it was interrupted.
+	// If the timers killed the sessions before the agent could look, only its journal shows an interrupted package manager.
 	sessions, _ := w.termination.Found()
 	wasMissed := sessions == 0 && len(a.sessions.ofGrant(w.stem)) > 0
 	moved, err := storage.Wait(&a.inspections, func() ([]string, error) {
 		if wasMissed {
-			if journal, _ := os.ReadDir(a.config.DpkgJournal); len(journal) > 0 {
-				a.facts.Add(endnotes.Dpkg, "dpkg", g.Stem)
+			if journal, _ := os.ReadDir(a.config.PackageJournal); len(journal) > 0 {
+				a.facts.Add(endnotes.Packages, a.config.PackageManagers[0], g.Stem)
 			}
 		}
 		return a.observer.MovedProcesses(g.Grant, a.HasWindowFile)

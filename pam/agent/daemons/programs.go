@@ -20,19 +20,8 @@ func ContainerClients() (paths []string) {
 	return paths
 }
 
-// The functions below go by a process's name. That can be faked, so use them only for messages.
-
-// UsesDpkg reports whether a process is one of Debian's package managers.
-func UsesDpkg(p system.Stat) bool {
-	return slices.Contains([]string{"dpkg", "apt", "apt-get", "aptitude", "unattended-upgr"}, p.Name)
-}
-
-// UsesRPM reports whether a process is one of the RHEL family's package managers.
-func UsesRPM(p system.Stat) bool {
-	return slices.Contains([]string{"rpm", "dnf", "dnf-3", "dnf5", "microdnf", "yum"}, p.Name)
-}
-
-// IsPodmanHelper reports whether a process is a container's monitor, or the pause process of rootless podman.
+// IsPodmanHelper reports whether a process is a container's monitor, or the pause process of rootless podman. It goes
+// by the process's name, which can be faked, so use it only for messages.
 func IsPodmanHelper(p system.Stat) bool {
 	return slices.Contains([]string{"conmon", "catatonit", "podman pause"}, p.Name)
 }

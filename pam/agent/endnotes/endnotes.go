@@ -25,8 +25,7 @@ const (
 	Client        Kind = "client"         // a session ran this container client
 	Moved         Kind = "moved"          // this process left the grant's unit, and still runs
 	Unknown       Kind = "unknown"        // the agent could have missed one of those two; the name says why
-	Dpkg          Kind = "dpkg"           // the end stopped this package manager
-	RPM           Kind = "rpm"            // likewise
+	Packages      Kind = "packages"       // the end stopped this package manager
 	Monitor       Kind = "monitor"        // the end stopped the helpers of rootless podman in this account
 	SharedMonitor Kind = "shared-monitor" // that account belongs to a role
 	Member        Kind = "member"         // this process outside the sessions was killed because it had the grant's groups
@@ -46,9 +45,7 @@ var sentences = []struct {
 	{Client, true, "a session ran %s: work that it started in containers may continue, unrecorded; check with docker ps, docker top or the like"},
 	{Moved, true, "processes left the grant's cgroup and may continue, unrecorded: %s"},
 	{Unknown, true, "cannot tell whether work continues in a container or another cgroup, unrecorded: %s"},
-	{Dpkg, false, "stopped %s, so packages may be half installed; run as root: dpkg --configure -a, and then repeat " +
-		"the interrupted command"},
-	{RPM, false, "stopped %s, so packages may be half installed; repeat the interrupted command, and then run: dnf check"},
+	{Packages, false, "stopped %s, so packages may be half installed; "}, // followed by the repair
 	{Monitor, false, "stopped the helpers of rootless podman; to repair it, run as %s: podman system migrate (again " +
 		"if it crashes), and then start the containers"},
 	{SharedMonitor, false, KeepContainers},
@@ -62,14 +59,15 @@ const maxNames, maxLength = 16, 120
 type Facts struct {
 	dir     *storage.AgentDir
 	changed clock.Event
+	repair  string // what to do after an interrupted package manager
 
 	mu  sync.Mutex
 	all map[broker.Stem]map[Kind][]string
 }
 
 // Load reads the facts that an earlier agent saved. After an error, the result is usable but lacks them.
-func Load(dir *storage.AgentDir) (*Facts, error) {
-	f := &Facts{dir: dir, changed: clock.NewEvent(), all: map[broker.Stem]map[Kind][]string{}}
+func Load(dir *storage.AgentDir, packageRepair string) (*Facts, error) {
+	f := &Facts{dir: dir, repair: packageRepair, changed: clock.NewEvent(), all: map[broker.Stem]map[Kind][]string{}}
 	if !dir.Has(storage.EndNotesFile) {
 		return f, nil
 	}
@@ -106,8 +104,11 @@ func (f *Facts) Notes(grants ...broker.Stem) (notes []string, continues bool) {
 		}
 		slices.Sort(names)
 		names = slices.Compact(names)
-		if s.kind == SharedMonitor {
+		switch s.kind {
+		case SharedMonitor:
 			names = names[:min(len(names), 1)] // its command takes one account
+		case Packages:
+			s.format += f.repair
 		}
 		if len(names) > 0 {
 			notes = append(notes, fmt.Sprintf(s.format, text.Shorten(text.Join(names, ", "), maxLength)))

@@ -98,6 +98,10 @@ type Packages struct {
 	ListFiles []string
 	HookDirs  []string // directories where hooks that run as root can be added
 
+	Managers []string // the process names of the package managers
+	Journal  string   // a directory that is empty unless a package manager was interrupted; "" if there is none
+	Repair   string   // what to do after that
+
 	Host, SSHD, Sudo, NSSSystemd, Libc, TimeSync string
 }
 

@@ -43,6 +43,8 @@ func RHEL() Platform {
 		Verify:           []string{"rpm", "--verify", "--nodeps", "--nomtime"},
 		ListFiles:        []string{"rpm", "--query", "--all", "--queryformat", rpmFileFormat},
 		HookDirs:         []string{"/etc/dnf", "/etc/yum.repos.d", "/etc/rpm", "/etc/pki/rpm-gpg"},
+		Managers:         []string{"rpm", "dnf", "dnf-3", "dnf5", "microdnf", "yum"},
+		Repair:           "repeat the interrupted command, and then run: dnf check",
 		Host:             "pim-ssh-host",
 		SSHD:             "openssh-server",
 		Sudo:             "sudo",
