@@ -22,6 +22,10 @@ func (s fullLab) addEndRoles(t *testing.T) {
 	s.revise(t, "\nroles:\n", "\nroles:\n"+
 		"  deployer: {hosts: any, accounts: [deploy], "+role+
 		"  logs: {hosts: any, groups: [adm], "+role)
+
+	// On db1, deploy now needs a grant, so sshd is reloaded. enforce returns only after the agent's own run of it.
+	s.awaitSuccess(t, "db1", "root", "test -e /var/lib/pim-ssh/enforcing/deploy && pim-hostd enforce")
+	s.AwaitSSHD(t, "db1")
 }
 
 // rootGrant gives alice recorded root on a host, and waits until it works.
