@@ -18,7 +18,7 @@ func TestRHELLacksOnlyWhatDebiansToolsNeed(t *testing.T) {
 			}
 		}
 	}
-	want := []string{"Include", "SessionStart", "Enable", "Disable", "Env", "ObserveProfile", "EnforceProfile", "FileLists"}
+	want := []string{"Include", "SessionStart", "Enable", "Disable", "Env", "ObserveProfile", "EnforceProfile", "FileLists", "Journal"}
 	if !slices.Equal(unset, want) {
 		t.Errorf("not set: %q, want %q", unset, want)
 	}
