@@ -90,7 +90,8 @@ func (w walk) read(d *directory, most int) int {
 	}
 	file := d.file
 	got, err := guarded(&w.stalls, d.path, func() (b batch, err error) {
-		if b.file = file; file == nil {
+		b.file = file
+		if file == nil {
 			b.file, err = os.OpenFile(d.path, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
 		}
 		if err == nil {
@@ -107,7 +108,8 @@ func (w walk) read(d *directory, most int) int {
 	for _, entry := range got.entries {
 		w.enqueue(d, filepath.Join(d.path, entry.Name()), entry)
 	}
-	if d.file = got.file; d.file != nil {
+	d.file = got.file
+	if d.file != nil {
 		d.queue = append(d.queue, d)
 	}
 	return len(got.entries)
