@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -28,6 +29,9 @@ type Alert struct {
 	Next     string             `json:"next"`                       // the command to type
 	Drill    bool               `json:"drill,omitzero" since:"7"`   // use IsDrill instead of reading this field
 	Routine  bool               `json:"routine,omitzero" since:"8"` // the alert needs no acknowledgement; see routine.go
+	// OthersUntil is the time until which a user whom the alert involves must leave it to others. It is set if there
+	// was another admin when the alert was raised.
+	OthersUntil statement.Time `json:"others_until,omitzero" since:"10"`
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
 	AlsoOn         string           `json:"also_on,omitzero"` // hosts that reported the same cause later; see Listed
@@ -72,6 +76,12 @@ func (a Alert) NeedsOther(doc *policy.Document, person statement.Person) bool {
 	return a.Involves(person) && doc.HasOtherAdmin(involved, statement.Operator, statement.Auditor)
 }
 
+// NeedsOtherAt is like NeedsOther, but for a day also counts the admins who have been removed since the alert was
+// raised. Otherwise one revision could weaken the policy and remove everybody who would see that.
+func (a Alert) NeedsOtherAt(doc *policy.Document, person statement.Person, now statement.Time) bool {
+	return a.NeedsOther(doc, person) || (a.Involves(person) && now < a.OthersUntil)
+}
+
 // After returns the alerts after an id, the oldest first. The caller must not keep the slice.
 func (d *Detector) After(id statement.AlertID) []Alert {
 	return d.Alerts[sort.Search(len(d.Alerts), func(i int) bool { return d.Alerts[i].ID.Compare(id) > 0 }):]
@@ -99,6 +109,12 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 	a.At = d.Now
 	a.Rule = rule
 	a.Text = fmt.Sprintf(format, args...)
+	if d.Rules >= feature.OwnAlertDelay && a.IsOpen() &&
+		slices.ContainsFunc(append([]statement.Person{a.Person}, a.Actors...), func(p statement.Person) bool {
+			return p != "" && a.NeedsOther(d.doc, p)
+		}) {
+		a.OthersUntil = d.Now + day
+	}
 	d.Alerts = append(d.Alerts, a)
 	if len(d.Alerts) > MaxAlerts {
 		d.dropAlerts()
@@ -192,7 +208,7 @@ func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
 func (d *Detector) acknowledge(body statement.Acknowledgement) {
 	for _, id := range body.Alerts {
 		a := d.find(id)
-		if a == nil || a.AcknowledgedBy != "" || a.NeedsOther(d.doc, body.Person) {
+		if a == nil || a.AcknowledgedBy != "" || a.NeedsOtherAt(d.doc, body.Person, d.Now) {
 			continue
 		}
 

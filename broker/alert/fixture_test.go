@@ -77,10 +77,12 @@ func (r *record) report(what statement.ReportWhat, mode statement.Mode, items ..
 	r.Report("db1", statement.Report{What: what, Mode: mode, Items: items, Service: "sshd", Session: "e-1"})
 }
 
-func (r *record) revise(edit func(*policy.Document)) {
+func (r *record) revise(edit func(*policy.Document)) { r.reviseBy(edit, "dave") }
+
+func (r *record) reviseBy(edit func(*policy.Document), signers ...statement.Person) {
 	doc := r.deployment.NextPolicy(edit)
 	doc.V = policyVersion
-	proof := r.deployment.SignPolicy(doc, "dave")
+	proof := r.deployment.SignPolicy(doc, signers...)
 	r.deployment.AdoptPolicy(proof)
 	r.Add(&event.PolicyAdopted{Revision: r.deployment.Chain.Ref().Revision, Proof: proof})
 }

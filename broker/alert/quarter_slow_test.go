@@ -3,6 +3,7 @@
 package alert
 
 import (
+	"fmt"
 	"maps"
 	"testing"
 
@@ -38,14 +39,16 @@ func TestEachDangerousChangeLeavesOneMoreAlert(t *testing.T) {
 		"unapproved root by active":   joins("yann", "owners"),
 		"unapproved root for a while": changeRole("instant", dated("erin")),
 	} {
-		t.Run(name, func(t *testing.T) {
-			r := newQuarter(t, 9)
-			want := r.openByRule()
-			want[policy.PolicyChange]++
-			revises(joins("zoe", "engineers"), change, func(doc *policy.Document) { doc.Expires = r.Now + 90*day })(r)
-			if got := r.openByRule(); !maps.Equal(got, want) {
-				t.Errorf("open: %v, want %v", got, want)
-			}
-		})
+		for _, rules := range []int{9, 10} {
+			t.Run(fmt.Sprint(name, " under rules ", rules), func(t *testing.T) {
+				r := newQuarter(t, rules)
+				want := r.openByRule()
+				want[policy.PolicyChange]++
+				revises(joins("zoe", "engineers"), change, func(doc *policy.Document) { doc.Expires = r.Now + 90*day })(r)
+				if got := r.openByRule(); !maps.Equal(got, want) {
+					t.Errorf("open: %v, want %v", got, want)
+				}
+			})
+		}
 	}
 }

@@ -154,7 +154,8 @@ func TestAnOrdinaryQuarterLeavesThreeAlerts(t *testing.T) {
 	for rules, want := range map[int]map[policy.AlertRule]int{
 		8: {policy.PolicyChange: 8, policy.NewNetwork: 21, policy.BreakglassEntry: 1, policy.KeyBlock: 5,
 			policy.ClusterChange: 2, policy.ReviewOverdue: 3},
-		9: {policy.PolicyChange: 1, policy.NewNetwork: 1, policy.BreakglassEntry: 1}, // new brokers, alice's home, the drill
+		9:  {policy.PolicyChange: 1, policy.NewNetwork: 1, policy.BreakglassEntry: 1}, // new brokers, alice's home, the drill
+		10: {policy.PolicyChange: 1, policy.NewNetwork: 1, policy.BreakglassEntry: 1},
 	} {
 		r := newQuarter(t, rules)
 		if got := r.openByRule(); !maps.Equal(got, want) {
@@ -164,7 +165,7 @@ func TestAnOrdinaryQuarterLeavesThreeAlerts(t *testing.T) {
 			raised[rules] = append(raised[rules], fmt.Sprint(a.ID, a.Rule, a.Severity))
 		}
 	}
-	if !slices.Equal(raised[8], raised[9]) {
+	if !slices.Equal(raised[8], raised[9]) || !slices.Equal(raised[9], raised[10]) {
 		t.Errorf("the notifications differ: %v", raised)
 	}
 }

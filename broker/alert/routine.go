@@ -41,13 +41,17 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 		if d.Contested || e.StoppedBy != "" || e.Overtakes {
 			return ""
 		}
-		if !bringsBackLeaver && d.isHarmless(next) {
+		if (!bringsBackLeaver && d.isHarmless(next)) || d.isReviewed(next, e.Proof) {
 			d.resolve(policy.PolicyChange, e.Proof.Hash())
 			return policy.PolicyChange
 		}
 		// This revision was announced earlier, at the start of its delay. That raised an alert, so this second alert is
 		// routine.
 		if e.Proof.Hash() == d.Waiting {
+			return policy.PolicyChange
+		}
+	case *event.PolicyAnnounced:
+		if next, err := policy.Parse(e.Proof.Payload); err == nil && !d.Contested && d.isReviewed(next, e.Proof) {
 			return policy.PolicyChange
 		}
 	case *event.KeysBlocked:
@@ -114,7 +118,8 @@ func (d *Detector) isHarmless(next *policy.Document) bool {
 			return false
 		}
 	}
-	return policy.IsRoutineFromRules9(d.doc, d.withoutShorterRetention(*next))
+	return policy.IsRoutineFromRules9(d.doc, d.withoutShorterRetention(*next)) &&
+		(d.Rules < feature.ReviewedRevisions || !d.opensRoot(next, false))
 }
 
 // widensUnapproved reports whether the next revision extends the access that a role gives without approval: to more

@@ -92,4 +92,6 @@ const (
 const (
 	SilentHostRemovals = 10 // a host's removal says whether the host was silent
 	LeaverAlerts       = 10 // alerts say if a block missed, or a removed user is not blocked
+	ReviewedRevisions  = 10 // a revision that two stewards signed is routine, unless it is grave
+	OwnAlertDelay      = 10 // removing the other admins does not let a user close their own alert at once
 )

@@ -149,6 +149,26 @@ func (r request) isActiveUnder(p *Policy) bool {
 	return len(r.Hosts) > 0 && subset(r.Hosts, hosts)
 }
 
+// GivesRootAlone reports whether a listed user could start a root session on a host at that time, without anybody's
+// approval. Emergency roles do not count, because each use is reviewed.
+func (p *Policy) GivesRootAlone(user string, h Host, at Time) bool {
+	for _, role := range p.Roles {
+		entries := role.Active
+		if role.Approvals.None {
+			entries = slices.Concat(entries, role.eligibilities())
+		}
+		isRoot := slices.Contains(role.Accounts, "root") ||
+			slices.ContainsFunc(role.Sudo, func(r SudoRule) bool { return r.As == "root" && slices.Contains(r.Commands, "ALL") })
+		_, isListed := p.People[user]
+		for _, e := range p.validFor(actor{name: user, listed: isListed}, at, entries) {
+			if isRoot && p.selects(role.Hosts, h) && (e.Hosts == nil || p.selects(*e.Hosts, h)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // eligibleUntil returns when the requester stops being eligible for the role, according to revision p. It returns zero
 // if they are not eligible at the given start time. If h is not nil, only eligibility for that host counts.
 func (r request) eligibleUntil(p *Policy, from Time, h *Host) (until Time) {

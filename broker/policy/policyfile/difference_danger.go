@@ -2,6 +2,7 @@ package policyfile
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 
 	"pim-ssh/broker/policy"
@@ -17,7 +18,8 @@ const (
 	harmless       danger = -1
 	changesRoot    danger = 1 // any change to a role that leads to root
 	changesControl danger = 2 // a change to admins, brokers, identity providers, break-glass or alerts
-	opensRoot      danger = 3 // a change that lets users get root without approval
+	lessOversight  danger = 3 // a role needs fewer approvals or conditions, or now gives root
+	opensRoot      danger = 4 // a change that lets users get root without approval
 )
 
 // DifferenceForAlert is Difference, optionally with the most dangerous changes first.
@@ -44,6 +46,49 @@ func (c *changes) rankFrom(start int, d danger) {
 func (c *changes) rankRole(start int, name statement.RoleName, d danger) {
 	if c.needsRank(start) && lint.RiskOf(c.new, name).Level == lint.High {
 		c.rankFrom(start, d)
+	}
+}
+
+// reducesOversight reports whether a change to this field of a role may let its holders do more without being checked.
+func (c roleChange) reducesOversight(key string) bool {
+	before, after := c.before, c.after
+	if key == "approvals" {
+		onlyRaised := before.Approvals
+		onlyRaised.Count = after.Approvals.Count
+		isStricter := after.Approvals.Count > before.Approvals.Count && reflect.DeepEqual(onlyRaised, after.Approvals)
+		return !c.isNew && !before.NeedsNoApproval() && !(isStricter && reflect.DeepEqual(before.And, after.And))
+	}
+	return !c.isNew && map[string]bool{
+		// A condition that the role had is changed or gone.
+		"second_factor":   before.Factors != policy.Factors{},
+		"reason":          after.ReasonLeast < before.ReasonLeast,
+		"approver_reason": before.ApproverReason,
+		"ticket":          before.Ticket != "",
+		"budget":          before.Budget != policy.Budget{},
+		"hours":           before.Hours != nil,
+		"networks":        len(before.Networks) > 0,
+		"hook":            before.Hook != nil,
+		"sign_in":         before.SignIn != "",
+		"record":          before.Record != policy.RecordNone && after.Record != policy.RecordRequired,
+		"on_finding":      before.OnFinding != policy.OnFindingContinue,
+		"on_alert":        len(before.OnAlert) > 0,
+		"review":          before.Review != nil,
+
+		// A way around a condition is new or changed.
+		"emergency":      after.Emergency,
+		"plain_key":      after.NeedsNoApproval(),
+		"fallback":       len(after.Fallback) > 0,
+		"trusts":         len(after.Trusts) > 0,
+		"passkeys":       after.Passkeys > before.Passkeys,
+		"expect_changes": after.ExpectChanges,
+	}[key]
+}
+
+// addAccess adds a line about new access of a role, and ranks it if that access is the role's first to root.
+func (c roleChange) addAccess(access policy.Role, format string, args ...any) {
+	c.add(format, args...)
+	if c.dangers != nil && lint.GivesRoot(access) && !lint.GivesRoot(c.before) {
+		c.rankFrom(len(c.lines)-1, lessOversight)
 	}
 }
 

@@ -37,9 +37,15 @@ func (c *changes) role(name statement.RoleName) (verb string) {
 	}
 
 	c.eligibility(name)
+	change := roleChange{c, name, before, after, !known}
 	for _, f := range c.fields {
-		if f.diff != nil && !omitted[f.key] {
-			f.diff(roleChange{c, name, before, after, !known})
+		if f.diff == nil || omitted[f.key] {
+			continue
+		}
+		start := len(c.lines)
+		f.diff(change)
+		if c.needsRank(start) && change.reducesOversight(f.key) {
+			c.rankFrom(start, lessOversight)
 		}
 	}
 
@@ -73,7 +79,7 @@ func diffValue(format, gone string, describe func(policy.Role) string) func(role
 func (c roleChange) accounts() {
 	removed, added := removedAndAdded(c.before.Accounts, c.after.Accounts)
 	for _, account := range added {
-		c.add("%s now logs in as %s%s", c.name, account, loginNote(account))
+		c.addAccess(policy.Role{Accounts: []statement.Account{account}}, "%s now logs in as %s%s", c.name, account, loginNote(account))
 	}
 	for _, account := range removed {
 		c.add("%s no longer logs in as %s", c.name, account)
@@ -91,7 +97,8 @@ func (c roleChange) sudo() {
 	for _, account := range keysOfBoth(old, new) {
 		removed, added := removedAndAdded(old[account], new[account])
 		for _, command := range added {
-			c.add("%s now runs as %s: %s", c.name, account, command)
+			rule := policy.SudoRule{As: account, Commands: []policy.Command{command}}
+			c.addAccess(policy.Role{Sudo: []policy.SudoRule{rule}}, "%s now runs as %s: %s", c.name, account, command)
 		}
 		for _, command := range removed {
 			c.add("%s no longer runs as %s: %s", c.name, account, command)
@@ -132,7 +139,8 @@ func (c roleChange) eligible() {
 func (c roleChange) unixGroups() {
 	removed, added := removedAndAdded(c.before.Groups, c.after.Groups)
 	for _, group := range added {
-		c.add("%s now adds the user to the group %s%s", c.name, group, when(policy.RootEquivalent(group) != "", ", which is equivalent to root"))
+		c.addAccess(policy.Role{Groups: []policy.UnixGroup{group}}, "%s now adds the user to the group %s%s", c.name, group,
+			when(policy.RootEquivalent(group) != "", ", which is equivalent to root"))
 	}
 	for _, group := range removed {
 		c.add("%s no longer adds the user to the group %s", c.name, group)

@@ -149,7 +149,7 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 		return err
 	}
 	if len(allowed) == 0 {
-		return cli.Denied("ask another operator or auditor", "%s", aboutYou(own))
+		return cli.Denied(c.wayOut(own), "%s", aboutYou(idsOf(own)))
 	}
 
 	ids, err := Acknowledge(ctx, c.Connection, allowed, why)
@@ -158,7 +158,7 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	}
 
 	if len(own) > 0 {
-		c.Term.Warn("not acknowledged: %s; ask another operator or auditor", aboutYou(own))
+		c.Term.Warn("not acknowledged: %s; %s", aboutYou(idsOf(own)), c.wayOut(own))
 	}
 	if c.JSON() {
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
@@ -210,7 +210,7 @@ func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, w
 
 // alertsNamed finds the open alerts with the given IDs or rules. It returns those that the user may acknowledge, and
 // separately those about the user, which someone else must acknowledge.
-func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []alert.Alert, own []statement.AlertID, err error) {
+func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []alert.Alert, own []alert.Alert, err error) {
 	for _, name := range names {
 		if !slices.ContainsFunc(open, func(a alert.Alert) bool { return isNamed(a, name) }) {
 			return nil, nil, cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
@@ -220,13 +220,32 @@ func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []a
 	for _, a := range open {
 		switch {
 		case !slices.ContainsFunc(names, func(name string) bool { return isNamed(a, name) }):
-		case a.NeedsOther(c.Policy(), c.Person()):
-			own = append(own, a.ID)
+		case a.NeedsOtherAt(c.Policy(), c.Person(), c.Clock()):
+			own = append(own, a)
 		default:
 			allowed = append(allowed, a)
 		}
 	}
 	return allowed, own, nil
+}
+
+// wayOut says how the alerts that the user must leave to others can be closed.
+func (c connection) wayOut(own []alert.Alert) string {
+	var until statement.Time
+	for _, a := range own {
+		if a.NeedsOther(c.Policy(), c.Person()) {
+			return "ask another operator or auditor"
+		}
+		until = max(until, a.OthersUntil)
+	}
+	return "there was another admin until recently, so repeat this after " + c.Instant(until)
+}
+
+func idsOf(alerts []alert.Alert) (ids []statement.AlertID) {
+	for _, a := range alerts {
+		ids = append(ids, a.ID)
+	}
+	return ids
 }
 
 func isNamed(a alert.Alert, idOrRule string) bool {

@@ -51,7 +51,7 @@ func readAlertRows(ctx context.Context, c *cli.Connection) (rows []alertRow, _ e
 	open, err := openAlerts(ctx, c)
 	for _, a := range slices.Backward(open) {
 		rows = append(rows, alertRow{Alert: a, Cause: cmp.Or(alertCauses[a.Rule], string(a.Rule)), Try: alerts.NextStep(c, a),
-			Own: a.NeedsOther(c.Policy(), c.Person())})
+			Own: a.NeedsOtherAt(c.Policy(), c.Person(), c.Clock())})
 	}
 	rank := func(a alertRow) int {
 		return slices.Index([]policy.Severity{policy.Critical, policy.Warning, policy.Info}, a.Severity)
@@ -131,7 +131,7 @@ func acknowledge(ctx context.Context, c *cli.Connection, fields url.Values, cons
 	var chosen []alert.Alert
 	card := term.Card{Title: "alerts" + cli.Unverified}
 	for _, a := range open {
-		if slices.Contains(fields["alert"], a.ID.String()) && !a.NeedsOther(c.Policy(), c.Person()) {
+		if slices.Contains(fields["alert"], a.ID.String()) && !a.NeedsOtherAt(c.Policy(), c.Person(), c.Clock()) {
 			chosen = append(chosen, a)
 			card = card.With([]term.Field{term.NewField(string(a.Severity), fmt.Sprintf("%s, %s, %s", a.ID, a.Rule, a.At)),
 				{Lines: []string{a.Text}, Quoted: true}})

@@ -1,0 +1,73 @@
+package alert
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/feature"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/statement"
+)
+
+// From rules version 10, an open alert about a revision means that no second steward has seen it, or that it is grave.
+
+// isReviewed reports whether two different stewards have signed the next revision, and it is not grave.
+func (d *Detector) isReviewed(next *policy.Document, proof statement.Proof) bool {
+	if d.Rules < feature.ReviewedRevisions {
+		return false
+	}
+	stewards := map[statement.Person]bool{}
+	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // brokers have verified it
+	for _, signer := range signers {
+		if user, _ := d.doc.KeyOwner(signer.Key); d.doc.Steward(user) && d.doc.Stewards.SecondFactor.ShownBy(signer) {
+			stewards[user] = true
+		}
+	}
+	return len(stewards) >= 2 && policy.IsOrdinary(d.doc, d.withoutShorterRetention(*next)) &&
+		!d.opensRoot(next, false) && !d.opensRoot(next, true)
+}
+
+// opensRoot reports whether the next revision gives anybody root without approval where, when or as they did not have it.
+func (d *Detector) opensRoot(next *policy.Document, withEmergencies bool) bool {
+	w := policy.Widening{Old: d.doc, Next: next, Now: d.Now, Emergencies: withEmergencies}
+	hosts := maps.Clone(d.Hosts)
+	for name := range next.LabelsByHost() { // a revision can label a host before it enrols
+		getOrAdd(hosts, name)
+	}
+	guardedBefore, guardedNext := hostsThatGuardRoot(d.doc), hostsThatGuardRoot(next)
+	for name, h := range hosts {
+		old, now := h.enrolment().Under(name, d.doc).Labels, h.enrolment().Under(name, next).Labels
+		if selectsAny(guardedBefore, name, old) && !selectsAny(guardedNext, name, now) {
+			return true // root's own keys work there again
+		}
+		if !maps.Equal(old, now) {
+			w.Relabelled = append(w.Relabelled, policy.RelabelledHost{Name: name, Old: old, Next: now})
+		}
+	}
+
+	for name := range next.Roles {
+		if !w.HasUnapproved(name) || lint.RiskOf(next, name).Level != lint.High {
+			continue
+		}
+		// A role can come to lead to root through a change to another role that shares its account.
+		if w.Widens(name) || lint.RiskOf(d.doc, name).Level != lint.High {
+			return true
+		}
+	}
+	return false
+}
+
+// hostsThatGuardRoot selects the hosts on which a login as root needs a grant.
+func hostsThatGuardRoot(doc *policy.Document) (selectors []policy.Selector) {
+	for _, role := range doc.Roles {
+		if slices.Contains(role.GrantOnlyAccounts(), "root") {
+			selectors = append(selectors, role.Hosts)
+		}
+	}
+	return selectors
+}
+
+func selectsAny(selectors []policy.Selector, host statement.HostName, labels map[string]string) bool {
+	return slices.ContainsFunc(selectors, func(s policy.Selector) bool { return s.Selects(host, labels) })
+}
