@@ -54,7 +54,7 @@ func (a Alert) Listed() Alert {
 func (a Alert) Summary() summary.Event {
 	row := summary.Event{ID: a.ID.String(), Index: a.ID.Event, At: a.At, Kind: summary.KindAlert,
 		Detail: string(a.Rule), Severity: a.Severity, Person: a.Person, Role: a.Role, Request: a.Request, What: a.Text,
-		Next: a.Next, Drill: a.IsDrill()}
+		Next: a.Next, Drill: a.IsDrill(), Routine: a.Routine}
 	if a.Host != "" {
 		row.Hosts = []statement.HostName{a.Host}
 	}

@@ -49,6 +49,7 @@ type Event struct {
 	Command    string             `json:"command,omitzero"` // host reports only
 	Passkey    string             `json:"passkey,omitzero"` // fingerprint of Actor's passkey, if one signed
 	Drill      bool               `json:"-"`                // true for an alert raised by an announced test of break-glass access
+	Routine    bool               `json:"-"`                // true for an alert that nobody has to acknowledge
 
 	requested uint64 // the policy revision under which the request was signed
 	asker     *policy.SignIn

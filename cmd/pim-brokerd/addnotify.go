@@ -42,10 +42,13 @@ func addNotifyCommand(flags *flag.FlagSet) program.Action {
 		}
 		return nil
 	})
-	return func(ctx context.Context, args []string) error { return addNotify(ctx, args[0], args[1], mentions) }
+	quiet := flags.Bool("quiet", false, "leave out routine alerts, which need nobody's attention")
+	return func(ctx context.Context, args []string) error {
+		return addNotify(ctx, args[0], args[1], mentions, *quiet)
+	}
 }
 
-func addNotify(ctx context.Context, name, url string, mentions map[string]string) error {
+func addNotify(ctx context.Context, name, url string, mentions map[string]string, quiet bool) error {
 	if !destinationName.MatchString(name) {
 		return program.Usagef("invalid name %.40q: use lower-case letters, digits and hyphens, as in approvers", name)
 	}
@@ -53,7 +56,7 @@ func addNotify(ctx context.Context, name, url string, mentions map[string]string
 		url, _ = bufio.NewReader(io.LimitReader(os.Stdin, maxURL)).ReadString('\n') // an empty URL is refused below
 	}
 
-	if err := writeDestination(configFile, dropInDir, name, strings.TrimSpace(url), mentions); err != nil {
+	if err := writeDestination(configFile, dropInDir, name, strings.TrimSpace(url), mentions, quiet); err != nil {
 		return err
 	}
 
@@ -73,7 +76,7 @@ func addNotify(ctx context.Context, name, url string, mentions map[string]string
 // credential in broker.yaml. Calling it again with the same name replaces only the URL.
 //
 // Each file is written before any file that refers to it, so the broker can still start if this is interrupted.
-func writeDestination(settingsFile, dropIns, name, url string, mentions map[string]string) error {
+func writeDestination(settingsFile, dropIns, name, url string, mentions map[string]string, quiet bool) error {
 	credential := "notify-" + name
 	if url == "" {
 		return program.Usagef("the URL is empty")
@@ -86,7 +89,7 @@ func writeDestination(settingsFile, dropIns, name, url string, mentions map[stri
 	if target, err := filepath.EvalSymlinks(settingsFile); err == nil {
 		settingsFile = target
 	}
-	settings, err := withDestination(settingsFile, credential, address)
+	settings, err := withDestination(settingsFile, credential, address, quiet)
 	if err != nil {
 		return err
 	}
@@ -110,7 +113,7 @@ func writeDestination(settingsFile, dropIns, name, url string, mentions map[stri
 }
 
 // withDestination returns the text of broker.yaml with one more destination. Its comments and layout stay.
-func withDestination(path, credential string, address notify.Address) ([]byte, error) {
+func withDestination(path, credential string, address notify.Address, quiet bool) ([]byte, error) {
 	name := address.Name
 	text, err := bounded.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -126,6 +129,10 @@ func withDestination(path, credential string, address notify.Address) ([]byte, e
 		if len(address.Mentions) > 0 && !maps.Equal(address.Mentions, c.Notify[at].Mentions) {
 			return nil, fmt.Errorf("%s already exists: change its mentions in %s, and restart pim-brokerd", name, path)
 		}
+		if quiet && !slices.Contains(c.Notify[at].Events, "open_alerts") {
+			return nil, fmt.Errorf("%s already exists: set its events to [requests, outcomes, open_alerts] in %s, and "+
+				"restart pim-brokerd", name, path)
+		}
 		return text, nil
 	}
 	if at >= 0 || slices.ContainsFunc(c.Feed, func(f notify.Feed) bool { return f.Name == name }) {
@@ -133,15 +140,20 @@ func withDestination(path, credential string, address notify.Address) ([]byte, e
 	}
 
 	options := ""
-	if notify.IsPager(address.URL) {
+	switch isPager := notify.IsPager(address.URL); {
+	case isPager && quiet:
+		options = ", events: [open_alerts], severity: critical"
+	case isPager:
 		options = ", events: [alerts], severity: critical"
+	case quiet:
+		options = ", events: [requests, outcomes, open_alerts]"
 	}
 	var pairs []string
 	for _, user := range slices.Sorted(maps.Keys(address.Mentions)) {
 		pairs = append(pairs, policyfile.Word(user)+": "+policyfile.Word(address.Mentions[user]))
 	}
 	if len(pairs) > 0 {
-		options = ", mentions: {" + strings.Join(pairs, ", ") + "}"
+		options += ", mentions: {" + strings.Join(pairs, ", ") + "}"
 	}
 	item := fmt.Sprintf("{name: %s, url_credential: %s%s}", policyfile.Word(name), credential, options)
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,7 +24,7 @@ func TestAddingADestinationKeepsBrokerYAMLAndHidesTheURL(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if err := writeDestination(settings, dir, "chat", chatURL, nil); err != nil {
+			if err := writeDestination(settings, dir, "chat", chatURL, nil, false); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -54,7 +55,7 @@ func TestARefusedDestinationChangesNothing(t *testing.T) {
 		if err := os.WriteFile(settings, []byte(c.settings), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := writeDestination(settings, dir, "chat", c.url, nil)
+		err := writeDestination(settings, dir, "chat", c.url, nil, false)
 		files, _ := os.ReadDir(dir)
 		if after, _ := os.ReadFile(settings); err == nil || strings.Contains(err.Error(), "/secret") || len(files) != 1 ||
 			string(after) != c.settings {
@@ -69,11 +70,38 @@ func TestANewPagerGetsOnlyCriticalAlerts(t *testing.T) {
 	for _, url := range []string{key, "pagerduty://pager.invalid/" + key, "opsgenie://pager.invalid/" + key} {
 		dir := t.TempDir()
 		settings := filepath.Join(dir, "broker.yaml")
-		if err := writeDestination(settings, dir, "pager", url, nil); err != nil {
+		if err := writeDestination(settings, dir, "pager", url, nil, false); err != nil {
 			t.Fatal(err)
 		}
 		if got, _ := os.ReadFile(settings); !strings.Contains(string(got), "events: [alerts], severity: critical}") {
 			t.Errorf("%s: broker.yaml is %q", url, got)
 		}
+	}
+}
+
+func TestQuietSelectsOpenAlertsForANewDestination(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	settings := filepath.Join(dir, "broker.yaml")
+	const slack = "slack+https://chat.invalid/secret"
+	if err := errors.Join(
+		writeDestination(settings, dir, "chat", slack, map[string]string{"bob": "U012AB3CD"}, true),
+		writeDestination(settings, dir, "chat", slack, nil, true),
+		writeDestination(settings, dir, "chat", slack, nil, false),
+		writeDestination(settings, dir, "pager", "pagerduty://pager.invalid/"+strings.Repeat("a", 32), nil, true),
+		writeDestination(settings, dir, "loud", slack, nil, false),
+	); err != nil {
+		t.Fatal(err)
+	}
+	if err := writeDestination(settings, dir, "loud", slack, nil, true); err == nil || !strings.Contains(err.Error(), "set its events") {
+		t.Errorf("--quiet for an existing destination: %v", err)
+	}
+	const want = `notify:
+  - {name: chat, url_credential: notify-chat, events: [requests, outcomes, open_alerts], mentions: {bob: "U012AB3CD"}}
+  - {name: pager, url_credential: notify-pager, events: [open_alerts], severity: critical}
+  - {name: loud, url_credential: notify-loud}
+`
+	if got, _ := os.ReadFile(settings); string(got) != want {
+		t.Errorf("broker.yaml is %s", got)
 	}
 }

@@ -68,7 +68,7 @@ func commandLine() program.CommandLine {
 			Example: "sudo pim-brokerd check-config\npim-brokerd check-config new-broker.yaml",
 		}, {
 			Name: "add-notify", Setup: addNotifyCommand, Args: []string{"NAME", "URL"}, SuggestFor: []string{"notify"},
-			Usage: []string{"NAME URL [--mention USER=ID,…]"},
+			Usage: []string{"NAME URL [--quiet] [--mention USER=ID,…]"},
 			Short: "send notifications to chat, email or a pager",
 			Long: `Add a destination for requests, outcomes and alerts to ` + configFile + `, and restart the broker if
 				it is running. The URL is saved as a systemd credential; give - to read it from standard input. Run the

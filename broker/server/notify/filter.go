@@ -19,6 +19,7 @@ const (
 	outcomes   = "outcomes"
 	ends       = "ends"
 	alerts     = "alerts"
+	openAlerts = "open_alerts" // alerts, except routine ones
 	everything = "all"
 )
 
@@ -54,8 +55,8 @@ func newFilter(a Address) (f filter, err error) {
 		f.topics = []string{requests, outcomes, alerts}
 	}
 	for _, word := range f.topics {
-		if !slices.Contains([]string{requests, outcomes, ends, alerts, everything}, word) {
-			return f, fmt.Errorf("invalid events %q: expected requests, outcomes, ends, alerts or all", word)
+		if !slices.Contains([]string{requests, outcomes, ends, alerts, openAlerts, everything}, word) {
+			return f, fmt.Errorf("invalid events %q: expected requests, outcomes, ends, alerts, open_alerts or all", word)
 		}
 	}
 	if f.severity, err = policy.ParseSeverity(cmp.Or(a.Severity, "warning")); err != nil || f.severity == policy.Off {
@@ -156,6 +157,8 @@ func (f filter) wants(m message, needsApproval bool) bool {
 	case !f.hasRole(m.Role), topic == alerts && !m.Severity.AtLeast(f.severity):
 		return false
 	case slices.Contains(f.topics, everything), m.Kind == "GrantRevoked" && slices.Contains(f.topics, outcomes):
+		return true
+	case topic == alerts && !m.Routine && slices.Contains(f.topics, openAlerts):
 		return true
 	case (topic == requests || topic == outcomes) && !needsApproval:
 		return false // a request that needs no approval keeps nobody waiting, so do not notify
