@@ -145,7 +145,7 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 	if d.Rules >= feature.AnnouncementWarnings && Setting(d.doc, policy.PolicyChange).Severity != policy.Critical {
 		about.Severity = policy.Warning
 	}
-	changes := d.difference(d.doc, next, d.Rules >= feature.LessAlertNoise)
+	changes := d.describeRevision(next)
 	raised := d.raise(policy.PolicyChange, about,
 		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(changes, "; "))
 
@@ -169,7 +169,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 		about.Next = "pim-ssh policy log" // this command also shows the changes that do not fit into the alert
 	}
 	if e.Index > 0 {
-		changes := d.difference(d.doc, next, d.Rules >= feature.LessAlertNoise)
+		changes := d.describeRevision(next)
 		signers, _ := statement.OpenPayload(statement.KindPolicy, e.Proof)
 		for _, signer := range signers {
 			if steward, is := d.doc.KeyOwner(signer.Key); is {

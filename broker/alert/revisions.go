@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // From rules version 10, an open alert about a revision means that no second steward has seen it, or that it is grave.
@@ -25,11 +26,25 @@ func (d *Detector) isReviewed(next *policy.Document, proof statement.Proof) bool
 		}
 	}
 	return len(stewards) >= 2 && policy.IsOrdinary(d.doc, d.withoutShorterRetention(*next)) &&
-		!d.opensRoot(next, false) && !d.opensRoot(next, true)
+		d.opensRoot(next, false) == nil && d.opensRoot(next, true) == nil
 }
 
-// opensRoot reports whether the next revision gives anybody root without approval where, when or as they did not have it.
-func (d *Detector) opensRoot(next *policy.Document, withEmergencies bool) bool {
+// describeRevision lists the next revision's changes for its alert. A change to a label or a group looks harmless, so
+// the list begins with what it does to root.
+func (d *Detector) describeRevision(next *policy.Document) []string {
+	changes := d.difference(d.doc, next, d.Rules >= feature.LessAlertNoise)
+	if d.Rules < feature.ReviewedRevisions {
+		return changes
+	}
+	if opened := d.opensRoot(next, false); opened != nil {
+		return append([]string{"it affects root without approval (" + summary.Some(opened, ", ") + ")"}, changes...)
+	}
+	return changes
+}
+
+// opensRoot names the roles and hosts through which the next revision may give anybody root without approval where,
+// when or as they did not have it.
+func (d *Detector) opensRoot(next *policy.Document, withEmergencies bool) (ways []string) {
 	w := policy.Widening{Old: d.doc, Next: next, Now: d.Now, Emergencies: withEmergencies}
 	hosts := maps.Clone(d.Hosts)
 	for name := range next.LabelsByHost() { // a revision can label a host before it enrols
@@ -39,7 +54,7 @@ func (d *Detector) opensRoot(next *policy.Document, withEmergencies bool) bool {
 	for name, h := range hosts {
 		old, now := h.enrolment().Under(name, d.doc).Labels, h.enrolment().Under(name, next).Labels
 		if selectsAny(guardedBefore, name, old) && !selectsAny(guardedNext, name, now) {
-			return true // root's own keys work there again
+			ways = append(ways, "root's own keys on "+string(name))
 		}
 		if !maps.Equal(old, now) {
 			w.Relabelled = append(w.Relabelled, policy.RelabelledHost{Name: name, Old: old, Next: now})
@@ -52,10 +67,11 @@ func (d *Detector) opensRoot(next *policy.Document, withEmergencies bool) bool {
 		}
 		// A role can come to lead to root through a change to another role that shares its account.
 		if w.Widens(name) || lint.RiskOf(d.doc, name).Level != lint.High {
-			return true
+			ways = append(ways, "role "+string(name))
 		}
 	}
-	return false
+	slices.Sort(ways)
+	return ways
 }
 
 // hostsThatGuardRoot selects the hosts on which a login as root needs a grant.

@@ -59,8 +59,8 @@ func TestWiderRootWithoutApprovalStaysOpen(t *testing.T) {
 			t.Run(fmt.Sprint(name, signers), func(t *testing.T) {
 				r := newStewarded(t, 10, c.before)
 				r.reviseBy(c.change, signers...)
-				if open := r.open(policy.PolicyChange); len(open) != 1 {
-					t.Errorf("got %d open alerts, want 1", len(open))
+				if open := r.open(policy.PolicyChange); len(open) != 1 || !strings.Contains(open[0].Text, "root without approval (role ") {
+					t.Errorf("got %+v, want one open alert that names the role", open)
 				}
 			})
 		}

@@ -266,6 +266,9 @@ func (c *company) relabel() {
 	}
 	host := c.hosts[c.pick("db2")]
 	tier := map[string]string{"prod": "test", "test": "prod"}[host.tier]
+	if tier == "test" { // no role then guards root on db2, so root's own keys work again
+		c.expectAlerts("policy_change")
+	}
 	c.revise(c.otherSteward(""), "host label db2 tier=%s", tier)
 	host.tier = tier
 	c.checkHostList()
