@@ -231,7 +231,7 @@ func (p probedHost) wantOnlyWarning(t *testing.T, line readyLine, id string) {
 func (p probedHost) wantWorking(t *testing.T) {
 	line := p.awaitReady(t)
 	grant, said := p.request(t)
-	if strings.Contains(said, "not ready") || strings.Contains(said, "problems were found") {
+	if strings.Contains(said, "not ready") {
 		t.Errorf("request says: %s", said)
 	}
 	p.wantAgreement(t, line, grant, false)

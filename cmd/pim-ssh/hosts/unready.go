@@ -8,7 +8,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// PrintUnready warns about the hosts of a request on which the grant may not work.
+// PrintUnready warns about the hosts of a request on which the grant may not work. Findings that refuse nothing are
+// for operators, who get an alert.
 func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 	brokers, err := c.API(ctx)
 	if err != nil || c.Quiet {
@@ -31,10 +32,6 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 
 	for _, r := range unready.FailingDisks[:min(len(unready.FailingDisks), maxRefusals)] {
 		c.Term.Warn("%s has a disk problem: %s; on that host, try: %s", r.Host, r.What, r.Next)
-	}
-	if len(unready.Findings) > 0 {
-		c.Term.Info("problems were found on %s; if your login is refused, ask an operator to run: pim-ssh host show %s",
-			cli.List(unready.Findings), unready.Findings[0])
 	}
 }
 
