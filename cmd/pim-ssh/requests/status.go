@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -110,6 +111,9 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	}
 
 	defer hosts.WarnOfBreakglass(c, entered)
+	if !all {
+		printLastEnd(c, own)
+	}
 	if len(shown) == 0 {
 		if len(verified) == len(views) {
 			c.Term.Info("you have no open requests or grants; for past ones: pim-ssh status --history")
@@ -131,6 +135,31 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	}
 	printStartsAndEnds(c, own.Open(now))
 	return nil
+}
+
+// printLastEnd names the grant that expired or was revoked last, if that was in the last hour and the user has not
+// requested it again. An editor's session has no terminal, so it got no warning.
+func printLastEnd(c *cli.Connection, own Related) {
+	now := c.Clock()
+	ended := own.where(func(r client.Request) bool {
+		status := requestview.StatusOf(r, now)
+		return r.Grant != nil && (status == requestview.Expired || status == requestview.Revoked) &&
+			!slices.ContainsFunc(own.Open(now), func(open client.Request) bool {
+				return open.Role == r.Role && slices.Equal(open.Hosts, r.Hosts)
+			})
+	})
+	if len(ended) == 0 {
+		return
+	}
+	end := func(r client.Request) statement.Time {
+		if r.Grant.Ended != nil {
+			return r.Grant.Ended.At
+		}
+		return r.Grant.Until
+	}
+	r := slices.MaxFunc(ended, func(a, b client.Request) int { return cmp.Compare(end(a), end(b)) })
+	c.Term.Info("%s (%s) ended %s: %s", currentID(r), cli.RoleAndScope(r.Role, r.Grant.Hosts, r.Labels), c.Time(end(r)),
+		requestview.StatusOf(r, now))
 }
 
 // VerifiedRequests returns the requests that pass verification, and warns about the others.
