@@ -20,6 +20,8 @@ type Login struct {
 
 	// Hash of the host's SSH keys (HashOfKeys); set once the host has reported new keys.
 	HostKeys statement.Hash `json:"host_keys,omitzero" since:"8"`
+	// Hosts is the hash of the host list (Hosts.Version). It is zero in a fleet of more than SmallFleet hosts.
+	Hosts statement.Hash `json:"hosts,omitzero" since:"10"`
 }
 
 // HashOfKeys hashes a host's SSH host keys. A client compares this hash with that of the keys it has stored, and

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/hostsearch"
 	"pim-ssh/broker/statement"
 )
 
@@ -30,6 +31,7 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var host fsm.EnrolledHost
 	var role statement.RoleName
 	var signIn *policy.SignIn
+	var fleet hostsearch.Fleet
 	err = s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
 		answer.Policy = state.Chain().Ref()
 		doc = state.Chain().Current()
@@ -47,8 +49,12 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		signIn = found.Grant.SignIn
 		answer.Restored = found.Grant.Asked <= state.Epoch().Begun
+		fleet = hostsearch.FleetOf(state)
 	})
 
+	if answer.Phase != "" {
+		answer.Hosts = fleet.Version()
+	}
 	if err == nil && answer.Phase == broker.PhaseActive && !answer.Token.IsZero() {
 		answer.Refusal = s.loginRefusal(r.Context(), doc, host, role, signIn)
 	}

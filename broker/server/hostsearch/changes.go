@@ -5,8 +5,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// version returns a hash that identifies the complete list of enrolled and removed hosts.
-func (f Fleet) version() statement.Hash {
+// Version returns a hash that identifies the complete list of enrolled and removed hosts, or zero for a large fleet.
+func (f Fleet) Version() statement.Hash {
+	if f.hosts.Len() > api.SmallFleet {
+		return statement.Hash{}
+	}
 	var all api.Hosts
 	for host := range f.hosts.All() {
 		all.Hosts = append(all.Hosts, api.HostView{Enrolment: host.Enrolment, Rekeyed: host.Rekeyed})

@@ -40,7 +40,7 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 
 	limit := search.Filter.Limit
 	if answer.Enrolled <= api.SmallFleet {
-		answer.Version = f.version()
+		answer.Version = f.Version()
 		limit = 0
 	} else if search.Since > 0 {
 		answer.Changed = f.changed(search)

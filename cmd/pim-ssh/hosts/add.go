@@ -191,6 +191,9 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	if isShown && term.IsTerminal(os.Stdin) && !env.NoInput {
 		result.Next = "sudo " + result.Next
 	}
+	if len(c.Policy().People) > 1 {
+		env.Term.Info("once it has joined, your colleagues must log in to another host, or run: pim-ssh host list %s", body.Name)
+	}
 	env.Term.Info("this join code works once, until %s; install pim-ssh-host on %s (address %s), and run this there as root:",
 		env.Time(line.Expires), body.Name, cli.List(body.Addresses))
 	return result.print(env)

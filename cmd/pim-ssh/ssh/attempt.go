@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -154,6 +155,7 @@ func (a *attempt) takeNews(ctx context.Context, id identity) (changed bool, err 
 	if a.takePolicy(ctx, news) || a.takeHost(ctx, news) {
 		return true, nil
 	}
+	a.takeHostList(ctx, news)
 
 	if id.spare != nil && !a.logins.isYounger(slowFile, loginFileLife) {
 		if news, answered := a.askBrokers(ctx, *id.spare.grant); answered {
@@ -211,7 +213,23 @@ func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
 		return false
 	}
 	news, answered := a.askBrokers(ctx, *saved[at].Grant)
-	return answered && news.Phase != "" && (a.takePolicy(ctx, news) || a.takeHost(ctx, news))
+	if !answered || news.Phase == "" {
+		return false
+	}
+	defer a.takeHostList(ctx, news)
+	return a.takePolicy(ctx, news) || a.takeHost(ctx, news)
+}
+
+// takeHostList fetches the list of hosts if the brokers report that it has changed. That is how plain ssh learns of a
+// host that a colleague has added, because ssh runs pim-ssh only for hosts that it knows.
+func (a *attempt) takeHostList(ctx context.Context, news api.Login) {
+	state, err := a.StateDir()
+	if err != nil || news.Hosts.IsZero() || news.Hosts == hoststore.ReadProgress(state).Version {
+		return
+	}
+	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	a.LearnHosts(soon)
 }
 
 // takePolicy updates the local policy if the brokers report a newer revision. That matters for a login, because the

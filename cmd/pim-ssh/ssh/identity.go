@@ -1,9 +1,11 @@
 package ssh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -312,7 +314,7 @@ func IsEligibleOn(c *cli.Connection, role statement.RoleName, host client.Host) 
 		func(e policy.Eligibility) bool { return e.Covers(host.Token.Name, host.Token.Labels, c.Clock()) })
 }
 
-// rolesOpening returns the sorted names of the roles that allow a login to the given account on the host.
+// rolesOpening returns the roles that allow a login to the given account on the host, in the order of sortRoles.
 func rolesOpening(c *cli.Connection, host client.Host, account statement.Account) (names []statement.RoleName) {
 	for name, role := range c.Policy().Roles {
 		givesOwn := role.OwnAccount != policy.OwnAccountNone && account == c.OwnAccount()
@@ -321,8 +323,28 @@ func rolesOpening(c *cli.Connection, host client.Host, account statement.Account
 			names = append(names, name)
 		}
 	}
-	slices.Sort(names)
+	sortRoles(c, names)
 	return names
+}
+
+// sortRoles puts first the roles for which the user needs the fewest approvals, and emergency roles last.
+func sortRoles(c *cli.Connection, names []statement.RoleName) {
+	approvals := func(name statement.RoleName) (count int) {
+		role := c.Policy().Roles[name]
+		if role.Emergency {
+			return math.MaxInt
+		}
+		if role.Approvals.None || c.Policy().ActiveEverywhere(c.Person(), name, c.Clock()) {
+			return 0
+		}
+		for _, part := range role.Quorum() {
+			count += part.Count
+		}
+		return count
+	}
+	slices.SortFunc(names, func(a, b statement.RoleName) int {
+		return cmp.Or(cmp.Compare(approvals(a), approvals(b)), cmp.Compare(a, b))
+	})
 }
 
 // OwnGrants returns the user's waiting and active grants.

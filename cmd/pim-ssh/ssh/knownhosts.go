@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -66,8 +67,15 @@ func printKnownHosts(ctx context.Context, env *cli.Env, asked, offered string) e
 		hosts, err = a.KnownHosts(asked)
 	}
 
-	if isRefused() && !a.ssh.refusesUnknownKeys(ctx) {
-		return cli.Denied("ask an operator whether the machine was replaced", "the server's key is not a host key of %s", asked)
+	if isRefused() {
+		refusal := cli.Denied("if the machine was rebuilt, an operator enrols it again: pim-ssh host add "+text.ShellWord(asked),
+			"the server's key is not a host key of %s", asked)
+		if !a.ssh.refusesUnknownKeys(ctx) {
+			return refusal
+		}
+		if len(hosts) > 0 {
+			env.ShowError(refusal) // ssh goes on to advise ssh-keygen -R, which cannot help
+		}
 	}
 	env.Term.Bytes([]byte(knownHostsLines(hosts, asked)))
 	return err

@@ -234,6 +234,7 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 	if broker.KindOf(noGrant) != broker.Missing {
 		return id, noGrant
 	}
+	c.LearnHosts(ctx)
 
 	roles := rolesOpening(c, host, account)
 	pending, err := FindPending(ctx, c, func(r client.Request) bool {
