@@ -63,10 +63,10 @@ func (s *script) reportObserving(ts *testscript.TestScript, _ bool, args []strin
 	}))
 }
 
-// reportenforcing HOST [FINDING...] reports that the host enforces, and has those findings.
+// reportenforcing HOST reports that the host enforces, and has no findings.
 func (s *script) reportEnforcing(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(s.hosts[statement.HostName(args[0])].report(statement.Report{
-		What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "devel", Items: args[1:],
+		What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "devel",
 	}))
 }
 

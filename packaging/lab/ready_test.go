@@ -270,6 +270,9 @@ func (p probedHost) breakAndMend(t *testing.T, b breakage) {
 	}
 	if b.warning != "" {
 		p.wantOnlyWarning(t, line, b.warning)
+		if strings.Contains(said, "ask an operator") {
+			t.Errorf("request warns of a finding that refuses nothing: %s", said)
+		}
 	}
 	p.wantAgreement(t, line, grant, b.deaf)
 	p.pim(t, p.person, "return", grant, "--no-wait").Want(t, 0)
