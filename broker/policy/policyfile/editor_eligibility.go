@@ -9,6 +9,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// SetEligibility writes an entry into a role's eligible list, instead of any others with the same name.
+func (e *Editor) SetEligibility(role statement.RoleName, entry policy.Eligibility) {
+	path := []string{"roles", string(role), "eligible"}
+	written := byHand.eligibility(entry)
+	if list := e.find(path...); list != nil {
+		e.change(list, names(entry.Who), written)
+	} else {
+		e.Append(written, path...)
+	}
+}
+
 // RemoveEligibility makes users ineligible for one role, without affecting any other role or user.
 //
 // A user may be eligible through a group. If only this role uses the group, the user is removed from the group.

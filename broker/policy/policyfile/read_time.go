@@ -61,6 +61,11 @@ func (r *reader) timeOrDate(n ast.Node, what string, intoDay time.Duration, edge
 		parsed, err = time.Parse("2006-01-02 15:04:05 Z0700", parts[1]+" "+parts[2]+cmp.Or(parts[3], ":00")+" "+offset)
 	}
 
+	if _, isDuration := parseDuration(written); isDuration {
+		r.Report(n, "%s must be a date such as 2027-03-31, not a duration; to count days from today, run: pim-ssh user add "+
+			"NAME --role ROLE --until %s", what, written)
+		return 0
+	}
 	at, outOfRange := statement.ParseTime(parsed.UTC().Format(time.RFC3339))
 	if err != nil || outOfRange != nil {
 		r.Report(n, "invalid time %q: write it like 2027-03-31, 2027-03-31T18:00:00Z or 2027-03-31T18:00+02:00",

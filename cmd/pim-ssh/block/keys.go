@@ -120,6 +120,11 @@ func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 	if c.JSON() {
 		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
+	if typed.isLeaver { // the removal that follows says what stays open
+		c.Term.Info("blocked %s of %s", cli.Count(len(body.Keys), "key"), body.Of)
+		WarnOfPoolKeys(c, body.Of)
+		return nil
+	}
 	printChange(c, body)
 	body.Keys = slices.DeleteFunc(body.Keys, statement.Key.IsPasskey)
 	if !body.Lift && len(body.Keys) > 0 {
@@ -228,7 +233,7 @@ func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 	_, isMachine := c.Policy().Machines[statement.Person(name)]
 	matches := func(key statement.Key) bool {
 		lists := func(doc *policy.Document) bool { return doc.HoldsKeyOrPasskey(owners[key], key) }
-		return string(owners[key]) == name && (blocked || !isListed || slices.ContainsFunc(typed.revisions, lists))
+		return string(owners[key]) == name && (blocked || (!isListed && !typed.isLeaver) || slices.ContainsFunc(typed.revisions, lists))
 	}
 	if !slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(name)) {
 		matches = cli.KeyNamed(name)

@@ -24,6 +24,8 @@ type personChange struct {
 	join, leave         []string
 	subjects            []string
 	propose             bool
+	isRemoval, block    bool
+	why                 string
 
 	path   string
 	person statement.Person
@@ -34,19 +36,6 @@ type personChange struct {
 
 // SubjectUsage is the help text of --subject.
 const SubjectUsage = "the user's identity at an identity provider, as `ISSUER=SUBJECT` or ISSUER=none"
-
-// RemoveUserCommand is pim-ssh user remove. If propose is true, the command signs the change and sends it to the
-// brokers. It is false for the older command "policy person remove", which by default only edits policy.yaml.
-func RemoveUserCommand(env *cli.Env, propose bool) *cobra.Command {
-	c := personChange{propose: propose}
-	cmd := c.command(env, c.remove, "remove NAME", "remove a user, or only some of their groups or keys",
-		"  pim-ssh user remove erin\n  pim-ssh user remove erin --group approvers")
-	cmd.Flags().StringSliceVar(&c.leave, "group", nil, "remove the user only from this `GROUP`")
-	cmd.Flags().StringArrayVar(&c.removeKeys, "keys", nil, "remove only this `KEY`: SHA256:…, or a file of public keys")
-	cmd.Flags().StringArrayVar(&c.removePasskeys, "passkey", nil, "remove only this `PASSKEY`: SHA256:…, or all")
-	_ = cmd.RegisterFlagCompletionFunc("group", c.complete(env, groupNames)) // fails only for an unknown flag
-	return cmd
-}
 
 // SetGroupsAndSubjects returns the change that the flags --group and --subject ask for.
 func SetGroupsAndSubjects(user statement.Person, groups, subjects []string) Change {
@@ -130,7 +119,7 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 		return err
 	}
 	if c.propose {
-		return c.proposeChange(ctx, env, edit)
+		return c.publish(ctx, env, edit)
 	}
 	if err := c.editFile(ctx, env, edit); err != nil || len(removedKeys(&c.before, &c.after)) == 0 {
 		return err
@@ -140,16 +129,28 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	return nil
 }
 
-// proposeChange signs the change and sends it to the brokers.
-//
-// Removing a user or a key is urgent, so it must work even if policy.yaml is missing or unusable. In that case the
-// change is applied to the published policy instead, unless the user named a file with --policy.
-func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit func() error) error {
+// publish runs the command with --propose.
+func (c *personChange) publish(ctx context.Context, env *cli.Env, edit func() error) error {
 	to, err := env.Connect(ctx)
 	if err != nil {
 		return err
 	}
+	if c.block {
+		err = c.blockAndRemove(ctx, to)
+	} else {
+		err = c.proposeChange(ctx, to, edit)
+	}
+	if err == nil && c.removesUser() {
+		c.sayWhatStaysOpen(ctx, to)
+	}
+	return err
+}
 
+// proposeChange signs the change and sends it to the brokers.
+//
+// Removing a user or a key is urgent, so it must work even if policy.yaml is missing or unusable. In that case the
+// change is applied to the published policy instead, unless the user named a file with --policy.
+func (c *personChange) proposeChange(ctx context.Context, to *cli.Connection, edit func() error) error {
 	c.newKeys = to.TakeOwnKey(ctx, c.newKeys)
 	c.flags.FileIsOptional = true
 	before, err := sourceToEdit(to, c.flags)
@@ -159,7 +160,7 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 	c.path = before.path
 
 	if _, _, err := c.apply(before, edit); err == nil {
-		c.warnOfKeyFlag(env)
+		c.warnOfKeyFlag(to.Env)
 	} else if before.isInForce(to.Chain()) {
 		return err
 	}
@@ -251,13 +252,6 @@ func (c *personChange) add() error {
 		c.editor.AddPerson(c.person, statement.Account(c.account))
 	}
 	return cmp.Or(c.addNamedKeys(c.newKeys), c.changeGroups(), c.setSubjects())
-}
-
-func (c *personChange) remove() error {
-	if len(c.leave)+len(c.removeKeys)+len(c.removePasskeys) == 0 {
-		c.editor.RemovePerson(c.person)
-	}
-	return cmp.Or(c.changeKeys(), c.changePasskeys(), c.changeGroups())
 }
 
 func (c *personChange) changeKeys() error {

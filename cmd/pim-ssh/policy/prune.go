@@ -28,7 +28,7 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
 			apply := change.editFile
 			if hasNoSource(env, change.flags.Path) {
-				apply = change.proposeChange
+				apply = change.publish
 			}
 			err := apply(ctx, env, func() error { return change.prune(ctx, c) })
 			if errors.Is(err, errNothingToPrune) {

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,11 +27,14 @@ type addOptions struct {
 	account, keys, passkey                string
 	steward, securityKey, newLine, noWait bool
 	lost, admin, hasKeys                  bool
+	limits                                limits
 }
 
 // Command is pim-ssh user.
 func Command(env *cli.Env) *cobra.Command {
 	var o addOptions
+	var hosts []string
+	var until string
 	add := &cobra.Command{
 		Use:   "add NAME",
 		Short: "add a user or an admin, or give one more roles or keys",
@@ -43,6 +47,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh user add bob\n" +
 			"  pim-ssh user add carol --role db-admin\n" +
 			"  pim-ssh user add hana --group engineers --subject corp=6f1c2a9e\n\n" +
+			"  # Add a contractor for one host and two weeks\n" +
+			"  pim-ssh user add ivan --keys ivan.pub --role db-admin --host db1 --until 14d\n\n" +
 			"  # Set up the daily backup\n" +
 			"  pim-ssh user add pim-ssh-backup\n\n" +
 			"  # Add a second admin, by the keys that she has on GitHub\n" +
@@ -51,7 +57,16 @@ func Command(env *cli.Env) *cobra.Command {
 			"  pim-ssh user add alice --lost",
 		Args:              cli.OneArg("NAME", "pim-ssh user add bob"),
 		ValidArgsFunction: cli.CompleteFirst(env, cli.Users),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if cmd.Flags().Changed("host") {
+				o.limits.Hosts, err = parseHosts(hosts)
+			}
+			if err == nil && cmd.Flags().Changed("until") {
+				o.limits.Until, err = parseUntil(until, env.Clock())
+			}
+			if err != nil {
+				return err
+			}
 			o.hasRoles = cmd.Flags().Changed("role") || cmd.Flags().Changed("group")
 			o.hasKeys = cmd.Flags().Changed("keys")
 			return addUser(cmd.Context(), env, args[0], o)
@@ -60,6 +75,8 @@ func Command(env *cli.Env) *cobra.Command {
 
 	flags := add.Flags()
 	flags.StringSliceVar(&o.roles, "role", nil, "make the user eligible for this `ROLE` (default: the policy's role, if it has only one)")
+	flags.StringSliceVar(&hosts, "host", nil, "limit the roles to this `HOST`")
+	flags.StringVar(&until, "until", "", "end the roles after this `DATE` in UTC, such as 2027-03-31 or 14d")
 	flags.StringSliceVar(&o.groups, "group", nil, "add the user to this `GROUP`, which is created unless its name looks like a typo")
 	flags.StringVar(&o.keys, "keys", "", "add the public keys in `FILE`, or with - in standard input, instead of inviting the user")
 	flags.StringVar(&o.passkey, "passkey", "", "add the `PASSKEY` that pim-ssh account passkey add printed")
@@ -108,6 +125,10 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	}
 
 	if inv.isOpen() {
+		inv.Limits = ch.limits
+		if err := inv.file.write(inv); err != nil {
+			return err
+		}
 		if err := inv.receiveKey(ctx, o); err != nil || inv.Key == "" {
 			return err
 		}
@@ -156,7 +177,8 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	c := inv.c
 	doc := inv.c.Policy()
 	ch = change{user: inv.user, account: statement.Account(o.account), steward: o.steward, purpose: inv.Purpose,
-		groups: o.groups, subjects: o.subjects}
+		groups: o.groups, subjects: o.subjects,
+		limits: limits{cmp.Or(o.limits.Hosts, inv.Limits.Hosts), cmp.Or(o.limits.Until, inv.Limits.Until)}}
 	if o.admin {
 		ch.like = c.Person()
 	}
@@ -197,13 +219,17 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 		ch.roles = roles
 	}
 
+	if err := ch.checkLimits(ctx, c); err != nil {
+		return ch, err
+	}
 	if inv.Key == "" || startsAgain {
 		if err := checkChange(ctx, c, o.edit, ch); err != nil {
 			return ch, err
 		}
 	}
 
-	if isJoiner && len(withoutBackupJob(doc.People)) == 1 && doc.Roles[firstRole].Approvals.None {
+	// A user with limits must not become an approver, because that right has no limits.
+	if isJoiner && ch.limits == (limits{}) && len(withoutBackupJob(doc.People)) == 1 && doc.Roles[firstRole].Approvals.None {
 		if !inv.isOpen() || startsAgain {
 			if inv.Approval, err = offerApproval(ctx, c, inv.user, o.edit.Yes); err != nil {
 				return ch, err
@@ -266,15 +292,15 @@ func printAdded(c *cli.Connection, ch change, outcome addedJSON) error {
 		return c.Term.JSON(outcome)
 	}
 
-	doc := c.Policy()
+	roles := slices.Compact(Describe(c, ch.user).eligibility)
 	switch {
 	case ch.purpose != newRights && outcome.Key != "" && outcome.InForce():
 		c.Term.Info("%s can now use the computer with the key %s; for yet another, run: pim-ssh user add %[1]s --new-computer",
 			ch.user, outcome.Key.Fingerprint())
 	case !outcome.InForce():
 		c.Term.Info("%s gets access when revision %d takes effect", ch.user, outcome.Revision)
-	case len(rolesOf(doc, ch.user)) > 0:
-		c.Term.Info("%s is in the policy, and can request: %s", ch.user, cli.List(rolesOf(doc, ch.user)))
+	case len(roles) > 0:
+		c.Term.Info("%s is in the policy, and can request: %s", ch.user, cli.List(roles))
 		c.Term.Detail("to see the requests that wait for your approval, run:\n  pim-ssh inbox")
 	default:
 		c.Term.Info("%s is in the policy, but cannot request any role; to change that, run:\n  pim-ssh user add %[1]s --role ROLE", ch.user)

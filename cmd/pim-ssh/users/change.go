@@ -34,6 +34,7 @@ type change struct {
 	passkey  policyfile.PublicKey
 	like     statement.Person // If set, the user gets the same duties (such as steward), groups and roles as this existing admin.
 	roles    []statement.RoleName
+	limits   limits
 	groups   []string
 	subjects []string // the user's IDs at identity providers, each as ISSUER=SUBJECT
 	steward  bool
@@ -83,7 +84,11 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 			return cli.Missing("one of: "+cli.List(cli.RoleNames(doc)), "the policy has no role %s%s", role,
 				cli.DidYouMean(string(role), cli.RoleNames(doc)))
 		}
-		if !slices.Contains(doc.Members(doc.Roles[role].Eligible), ch.user) {
+		if ch.limits != (limits{}) {
+			if err := ch.limits.apply(e, doc, ch.user, role); err != nil {
+				return err
+			}
+		} else if !slices.Contains(doc.Members(doc.Roles[role].Eligible), ch.user) {
 			e.Append(name, "roles", string(role), "eligible")
 		}
 	}

@@ -29,6 +29,8 @@ type invitation struct {
 	Proposed bool              `json:"proposed,omitzero"` // a revision that adds Key was sent to the brokers
 	// The steward chose to make the root role require approval (see offerApproval).
 	Approval bool `json:"approval,omitzero"`
+	// Limits are saved, so that resuming without --host and --until does not give a role without limits.
+	Limits limits `json:"limits,omitzero"`
 	// Key is the public key that the user sent. Once saved here, it is never fetched again. So if the join code leaks
 	// later, nobody can swap in another key, not even a broker.
 	Key statement.Key `json:"key,omitzero"`

@@ -52,6 +52,9 @@ func (u KeyUses) Print(env *cli.Env, key statement.Key, isBlocked bool) {
 	env.Term.WarnSome(lines, "pim-ssh audit standing")
 }
 
+// Accepting returns the sorted names of the hosts that may still accept a blocked key.
+func (u KeyUses) Accepting() []string { return cli.Names(u.notRefused) }
+
 // PrintGaps lists the hosts that may still accept a blocked key, and those whose reports are missing.
 func (u KeyUses) PrintGaps(env *cli.Env) {
 	var lines []string
