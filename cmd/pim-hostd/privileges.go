@@ -79,6 +79,7 @@ func printScan(ctx context.Context) error {
 	}); err != nil {
 		found.Snapshot.LeftOut = append(found.Snapshot.LeftOut, hostprivileges.Escape(ownWritesFile+": "+err.Error()))
 	}
+	found.OwnWrites = append(found.OwnWrites, thisMachine().SetupWrites(found.Snapshot)...)
 	if found.Enforcing {
 		found.Written = found.Snapshot.AsWritten(policyFiles(ctx))
 	}

@@ -31,6 +31,7 @@ func scanAfter(t *testing.T, m Machine, previous Snapshot) Scan {
 	must(t, err)
 	writes, err := ReadOwnWrites(m.path("own-writes.json"))
 	must(t, err)
+	writes = append(writes, m.SetupWrites(p)...)
 	return Scan{Snapshot: p, Began: began, OwnWrites: writes, ServiceLines: m.ServiceLines()}
 }
 

@@ -87,7 +87,7 @@ type Scan struct {
 	Failed    []string                   `json:"failed,omitempty"`  // errors of StandingPrivileges
 	Written   map[string]bool            `json:"written,omitempty"` // whether each generated file has the expected content, by path
 	Began     time.Time                  `json:"began,omitzero"`
-	// OwnWrites lists the changes that pim-hostd enforce made. The list is read after the snapshot is taken.
+	// OwnWrites lists the changes that pim-hostd enforce and our setup commands made. The list is read after the snapshot is taken.
 	OwnWrites []OwnWrite `json:"own_writes,omitempty"`
 
 	ServiceLines map[string]string `json:"service_lines,omitempty"` // hashes of our service accounts' lines in the account files

@@ -20,7 +20,7 @@ var writtenDirs = []string{configfiles.OwnKeysDir, configfiles.EnforcingDir}
 func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	is := func(path, content string, modes ...fs.FileMode) bool {
 		return slices.ContainsFunc(modes, func(mode fs.FileMode) bool {
-			return s.States[path].Mark == markOf(fmt.Sprintln(mode, os.Geteuid(), os.Getegid())+content)
+			return s.States[path].Mark == markOfOurFile(mode, content)
 		})
 	}
 	written := map[string]bool{}
@@ -31,6 +31,11 @@ func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 		}
 	}
 	return written
+}
+
+// markOfOurFile returns the State.Mark of a file that root owns.
+func markOfOurFile(mode fs.FileMode, content string) string {
+	return markOf(fmt.Sprintln(mode, os.Geteuid(), os.Getegid()) + content)
 }
 
 // withPolicy adjusts an earlier snapshot so that files regenerated for a new policy revision are not reported as
