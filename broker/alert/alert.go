@@ -34,6 +34,7 @@ type Alert struct {
 	OthersUntil statement.Time `json:"others_until,omitzero" since:"10"`
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
+	ClosedBy       SignOff          `json:"closed_by,omitzero" since:"10"`
 	AlsoOn         string           `json:"also_on,omitzero"` // hosts that reported the same cause later; see Listed
 }
 
@@ -103,7 +104,8 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 		return nil
 	}
 
-	a.Routine = rule == d.routine && d.doc.Alerts[rule].Severity == ""
+	isInformational := d.Rules >= feature.OneSignOff && a.Severity == policy.Info
+	a.Routine = (rule == d.routine || isInformational) && d.doc.Alerts[rule].Severity == ""
 	d.Raised++
 	a.ID = d.Position()
 	a.At = d.Now
@@ -204,29 +206,26 @@ func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
 	return statement.Seconds(d.threshold(rule))
 }
 
-// acknowledge closes alerts. Acknowledging an unusual hour or a new network adds it to the user's baseline.
 func (d *Detector) acknowledge(body statement.Acknowledgement) {
 	for _, id := range body.Alerts {
 		a := d.find(id)
-		if a == nil || a.AcknowledgedBy != "" || a.NeedsOtherAt(d.doc, body.Person, d.Now) {
-			continue
+		if a != nil && a.AcknowledgedBy == "" && !a.NeedsOtherAt(d.doc, body.Person, d.Now) && (body.Own || !a.Involves(body.Person)) {
+			d.close(a, body.Person)
 		}
+	}
+}
 
-		if a.Involves(body.Person) {
-			if body.Own {
-				a.AcknowledgedBy = body.Person
-			}
-			// Do not learn from an alert that involves the user who acknowledges it. Otherwise a thief with that user's
-			// key could make the thief's network count as usual.
-			continue
-		}
-
-		a.AcknowledgedBy = body.Person
-		switch a.Rule {
-		case policy.UnusualHour:
-			getOrAdd(d.People, a.Person).Hours.add(a.At)
-		case policy.NewNetwork:
-			getOrAdd(d.People, a.Person).addNetwork(a.Network)
-		}
+// close marks an alert as acknowledged. If it is about an unusual hour or a new network, that joins the user's baseline.
+func (d *Detector) close(a *Alert, by statement.Person) {
+	a.AcknowledgedBy = by
+	a.ClosedBy = d.signOff
+	switch {
+	// Do not learn from an alert that involves the user who acknowledges it. Otherwise a thief with that user's key
+	// could make the thief's network count as usual.
+	case a.Involves(by):
+	case a.Rule == policy.UnusualHour:
+		getOrAdd(d.People, a.Person).Hours.add(a.At)
+	case a.Rule == policy.NewNetwork:
+		getOrAdd(d.People, a.Person).addNetwork(a.Network)
 	}
 }

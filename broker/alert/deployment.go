@@ -108,9 +108,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.HostRemoved:
 		d.observeRemoval(e)
 	case *event.GrantReviewed:
-		d.observeReview(string(e.Grant))
+		d.observeGrantReview(e)
 	case *event.EntryReviewed:
-		d.observeReview(summary.BreakglassID(e.Session, e.Host))
+		d.observeSessionReview(e)
 	case *event.DrillAnnounced:
 		d.expectDrill(e)
 	case *event.AlertsAcknowledged:

@@ -58,6 +58,7 @@ type Detector struct {
 	difference DifferenceFunc
 	// If the current event raises an alert of this rule, nobody has to acknowledge that alert; see observeRoutine.
 	routine policy.AlertRule
+	signOff SignOff // set while a review or a revision is observed
 	// Maps the hash of an SSH host key to the hosts that have the key. It is nil until claimsOf builds it.
 	keyClaims map[uint64][]statement.HostName
 }
@@ -130,8 +131,10 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	}
 
 	d.observeCodes(event.ChecksOf(e), statement.Person(row.Actor))
+	d.signOff = d.signOffIn(e)
 	d.routine = d.observeRoutine(e)
 	d.observeDeployment(e, row)
+	d.signOff = SignOff{}
 	return row
 }
 

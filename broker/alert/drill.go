@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -99,7 +100,7 @@ func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 
 // observeBreakglass raises the alert for a break-glass or console session, unless the session is part of a drill that has
 // already raised one.
-func (d *Detector) observeBreakglass(h *host, about Alert, index uint64, report statement.Report) {
+func (d *Detector) observeBreakglass(h *host, about Alert, e *event.HostReported, report statement.Report) {
 	id := summary.BreakglassID(report.Session, about.Host)
 	items := summary.Some(report.Items, "; ")
 	about.Next = "pim-ssh show " + id
@@ -107,16 +108,20 @@ func (d *Detector) observeBreakglass(h *host, about Alert, index uint64, report 
 		about.Actors = append(about.Actors, statement.Person(custodian.Name))
 	}
 	d.awaitReview(id, about)
+	if u := d.Unreviewed[id]; u != nil && d.Rules >= feature.OneSignOff {
+		u.Report = e.Proof.Hash()
+	}
 
 	s := d.Drills[h.Drill.Series]
 	if s == nil || !h.Drill.take(report, d.Now) {
-		d.occurred(policy.BreakglassEntry, about, breakglassTexts[summary.BreakglassKind(report)], about.Host, items)
+		raised := d.occurred(policy.BreakglassEntry, about, breakglassTexts[summary.BreakglassKind(report)], about.Host, items)
+		d.closeOnReview(id, raised)
 		return
 	}
 
 	if u := d.Unreviewed[id]; u != nil {
 		u.Drill = h.Drill.Series
-		u.Index = index
+		u.Index = e.Index
 	}
 	d.Logins[id] = drillLogin{Host: about.Host, Actors: about.Actors, Items: items, Since: d.Now, Series: h.Drill.Series,
 		NeedsResult: d.isQuiet()}
@@ -131,8 +136,12 @@ func (d *Detector) observeBreakglass(h *host, about Alert, index uint64, report 
 				about.Severity = policy.Warning
 			}
 		}
-		d.occurred(policy.BreakglassEntry, about, drillText, s.By, about.Host, items, summary.DrillID(h.Drill.Series))
+		raised := d.occurred(policy.BreakglassEntry, about, drillText, s.By, about.Host, items, summary.DrillID(h.Drill.Series))
+		if d.Rules >= feature.OneSignOff {
+			d.track(raised, subjectOf(policy.BreakglassEntry, h.Drill.Series))
+		}
 	}
+	d.closeOnReview(id, d.openAlert(subjectOf(policy.BreakglassEntry, h.Drill.Series)))
 }
 
 // observeLeft marks a drill's break-glass session as ended. It ignores sessions that are not part of a drill.
@@ -187,13 +196,15 @@ func (d *Detector) findFalseDrills() {
 
 		about := Alert{Host: l.Host, Actors: l.Actors, Next: "pim-ssh show " + id}
 		if l.Ended {
-			d.occurredOnHost(policy.BreakglassEntry, identical(l.Series), about, "a break-glass session on %s was "+
+			raised := d.occurredOnHost(policy.BreakglassEntry, identical(l.Series), about, "a break-glass session on %s was "+
 				"announced as a drill, but the host reported no drill within %d minutes: %s", l.Host, DrillLife/60, l.Items)
+			d.closeOnReview(id, raised)
 			continue
 		}
-		d.occurred(policy.BreakglassEntry, about,
+		raised := d.occurred(policy.BreakglassEntry, about,
 			"a break-glass session on %s began during a drill, and the host did not report its end within %d minutes: %s",
 			l.Host, DrillLife/60, l.Items)
+		d.closeOnReview(id, raised)
 	}
 }
 

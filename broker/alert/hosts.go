@@ -34,6 +34,9 @@ type host struct {
 	HostKeys   []uint64 `json:",omitempty"` // hashes of the SSH host keys
 	Drill      drill    `json:",omitzero"`
 
+	// Until when accepting a finding raises no alert, by the hash of the finding's name; see accepted.go.
+	Acceptable map[uint64]statement.Time `json:",omitempty"`
+
 	Former []summary.FormerLabels `json:",omitempty"`
 }
 
@@ -90,6 +93,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	d.checkClock(h, about, report)
 	switch report.What {
 	case statement.HostReady:
+		d.noteAcceptable(h, report.Items)
 		d.observeFindings(h, about, report)
 		if report.Mode == statement.Observing && h.Enforcing {
 			d.occurredOnHost(policy.HostObserving, coinciding(), about,
@@ -101,7 +105,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	case statement.ResidueFound:
 		d.observeResidue(e, about, row, report)
 	case statement.HostEntered:
-		d.observeBreakglass(h, about, e.Index, report)
+		d.observeBreakglass(h, about, e, report)
 	case statement.HostLeft:
 		d.observeLeft(summary.BreakglassID(report.Session, e.Host))
 	case statement.HostDrilled:
@@ -173,7 +177,7 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 	var appeared []string
 	for _, privilege := range hostprivileges.Effective(items) {
 		hashes = append(hashes, shortHash(string(privilege)))
-		if h.Listed && !slices.Contains(h.Privileges, hashes[len(hashes)-1]) {
+		if h.Listed && !h.hasPrivilege(privilege) && !d.onlyAccepts(h, privilege) {
 			appeared = append(appeared, privilege)
 		}
 	}
@@ -187,6 +191,8 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 	h.Listed = true
 	h.Privileges = hashes
 }
+
+func (h *host) hasPrivilege(line string) bool { return slices.Contains(h.Privileges, shortHash(line)) }
 
 func shortHash(text string) uint64 {
 	hash := statement.HashOf([]byte(text))

@@ -97,6 +97,9 @@ type unreviewed struct {
 	// Set only for a session in a drill: the log indexes of the drill's first announcement, and of the host's report of
 	// the session.
 	Drill, Index uint64 `json:",omitzero"`
+	// Set only for a session, from rules version 10: the hash of the host's report, and the alerts about the session.
+	Report statement.Hash      `json:",omitzero"`
+	Alerts []statement.AlertID `json:",omitempty"`
 }
 
 func (d *Detector) awaitReview(id string, about Alert) {

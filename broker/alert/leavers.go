@@ -60,3 +60,21 @@ func (d *Detector) unblockedLeavers(next *policy.Document) string {
 	slices.Sort(names)
 	return "; removed, not blocked: " + summary.Some(names, ", ")
 }
+
+// isSSOLeaver reports whether a blocker has blocked an SSO user, and nothing is left to do: the block did not miss, and
+// the policy has no entry that stewards should remove.
+func (d *Detector) isSSOLeaver(e *event.SubjectBlocked) bool {
+	block := summary.Body[statement.SubjectBlock](e.Proof)
+	_, isListed := d.doc.SubjectOwner(block.Issuer, block.Subject)
+	return d.Rules >= feature.OneSignOff && d.doc.Blocker(e.Person) && e.Of.FromDirectory() && !isListed && d.missedBlock(e) == ""
+}
+
+// removesBlockedKeys reports whether a revision removes the last of a user's blocked keys, as after a lost laptop. A
+// steward's keys do not count, because a blocked key can still sign a revision.
+func (d *Detector) removesBlockedKeys(next *policy.Document, name statement.Person) bool {
+	user := d.People[name]
+	listsOne := func(doc *policy.Document) bool {
+		return slices.ContainsFunc(user.Blocked, func(key statement.Key) bool { return doc.HoldsKeyOrPasskey(name, key) })
+	}
+	return d.Rules >= feature.OneSignOff && user != nil && !d.doc.Steward(name) && listsOne(d.doc) && !listsOne(next)
+}

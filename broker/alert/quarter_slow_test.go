@@ -52,3 +52,34 @@ func TestEachDangerousChangeLeavesOneMoreAlert(t *testing.T) {
 		}
 	}
 }
+
+// In each case, erin has root without approval on a sandbox, or from next year, and then gets it on db1 today.
+func TestEachWideningOfRootLeavesOneMoreAlert(t *testing.T) {
+	sandbox := &policy.Selector{Labels: map[string]string{"zone": "sandbox"}}
+	unlimited := changeRole("instant", func(role *policy.Role) { role.Dated = []policy.Eligibility{{Who: "erin", Until: monday + 150*day}} })
+	for name, c := range map[string]struct {
+		limit  policy.Eligibility
+		change func(*policy.Document)
+	}{
+		"the limit to a host is dropped": {policy.Eligibility{Hosts: sandbox}, unlimited},
+		"the start date is dropped":      {policy.Eligibility{From: monday + 120*day}, unlimited},
+		"she joins an unlimited group": {policy.Eligibility{Hosts: sandbox},
+			func(doc *policy.Document) { doc.Groups["sres"] = []statement.Person{"erin", "sre"} }},
+		"db1 gets the label": {policy.Eligibility{Hosts: sandbox}, func(doc *policy.Document) {
+			doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"db1"}, Labels: sandbox.Labels}}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newQuarter(t, 10)
+			c.limit.Who = "erin"
+			c.limit.Until = monday + 150*day
+			r.revise(changeRole("instant", func(role *policy.Role) { role.Dated = []policy.Eligibility{c.limit} }))
+			want := r.openByRule()
+			want[policy.PolicyChange]++
+			r.revise(c.change)
+			if got := r.openByRule(); !maps.Equal(got, want) {
+				t.Errorf("open: %v, want %v", got, want)
+			}
+		})
+	}
+}

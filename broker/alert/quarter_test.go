@@ -73,7 +73,7 @@ func companyPolicy(doc *policy.Document) {
 
 // newQuarter returns thirteen working weeks of a company with twenty hosts, in which nobody acknowledges an alert.
 func newQuarter(t *testing.T, rules int) *record {
-	r := newRecord(t, companyPolicy).underRules(rules)
+	r := newStewarded(t, rules, hasBlocker(t), func(doc *policy.Document) { doc.Roles["reports"] = doc.Roles["db-admin"] })
 	for today := range 89 {
 		r.Now = monday + statement.Time(today)*day
 		for n := range 20 {
@@ -83,9 +83,15 @@ func newQuarter(t *testing.T, rules int) *record {
 		if today%7 == 0 {
 			r.administer(today / 7)
 		}
+		if today%9 == 1 { // ten revisions that two stewards sign
+			r.reviseBy(changeRole("reports", func(role *policy.Role) { role.Longest += 600 }), "dave", "gwen")
+		}
+		if today%21 == 2 { // five SSO users leave
+			r.blockSubject("hr", statement.Person(fmt.Sprint("user", today, "@corp")), fmt.Sprint("id-", today))
+		}
 		if today == 45 { // three days after the drill
 			for n := range 3 {
-				r.Add(&event.EntryReviewed{Host: weekHost(n), Session: "e-1"}, &event.EntryReviewed{Host: weekHost(n), Session: "e-2"})
+				r.reviewSessions("frank", weekHost(n), "e-1", "e-2")
 			}
 		}
 		if today%7 < 5 {
@@ -149,13 +155,13 @@ func (r *record) administer(week int) {
 	}
 }
 
-func TestAnOrdinaryQuarterLeavesThreeAlerts(t *testing.T) {
+func TestAnOrdinaryQuarterLeavesTwoAlerts(t *testing.T) {
 	raised := map[int][]string{}
 	for rules, want := range map[int]map[policy.AlertRule]int{
-		8: {policy.PolicyChange: 8, policy.NewNetwork: 21, policy.BreakglassEntry: 1, policy.KeyBlock: 5,
+		8: {policy.PolicyChange: 18, policy.NewNetwork: 21, policy.BreakglassEntry: 1, policy.KeyBlock: 10,
 			policy.ClusterChange: 2, policy.ReviewOverdue: 3},
-		9:  {policy.PolicyChange: 1, policy.NewNetwork: 1, policy.BreakglassEntry: 1}, // new brokers, alice's home, the drill
-		10: {policy.PolicyChange: 1, policy.NewNetwork: 1, policy.BreakglassEntry: 1},
+		9:  {policy.PolicyChange: 11, policy.NewNetwork: 1, policy.BreakglassEntry: 1, policy.KeyBlock: 5},
+		10: {policy.PolicyChange: 1, policy.NewNetwork: 1}, // new brokers, and alice's home
 	} {
 		r := newQuarter(t, rules)
 		if got := r.openByRule(); !maps.Equal(got, want) {

@@ -66,6 +66,7 @@ func (d *Detector) resolve(rule policy.AlertRule, about ...any) {
 	a := d.openAlert(subjectOf(rule, about...))
 	if a != nil && a.Rule == rule && d.doc.Alerts[rule].Severity == "" {
 		a.Routine = true
+		a.ClosedBy = d.signOff
 	}
 }
 

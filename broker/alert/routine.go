@@ -58,6 +58,10 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 		if d.Rules >= feature.LessAlertNoise && slices.Contains(d.Leavers, e.Of) {
 			return policy.KeyBlock
 		}
+	case *event.SubjectBlocked:
+		if d.isSSOLeaver(e) {
+			return policy.KeyBlock
+		}
 	case *event.FactorEnrolled:
 		if d.Now < getOrAdd(d.People, e.Person).Joined+joiningTime {
 			return policy.FactorChange
@@ -96,9 +100,9 @@ func (d *Detector) observeLeavers(next *policy.Document) bool {
 		return is
 	}
 	for name := range d.doc.People {
-		if !isListed(name) && !d.Contested {
-			// Close any alert about the user's keys being blocked. By removing the user, the stewards have agreed with
-			// the block.
+		if (!isListed(name) || d.removesBlockedKeys(next, name)) && !d.Contested {
+			// Close any alert about the user's keys being blocked. By removing the user or those keys, the stewards
+			// have agreed with the block.
 			d.resolve(policy.KeyBlock, name)
 		}
 	}

@@ -60,7 +60,7 @@ func (s directoryLab) onCall(t *testing.T) {
 	typed := time.Now()
 	wantRoot(olga)
 	t.Logf("from the reason to a root shell: %s", time.Since(typed))
-	if alerts := s.pim(t, "dave", "alerts", "--json").Want(t, 0).Out; strings.Contains(alerts, "pim-ssh-oncall approved") {
+	if alerts := s.pim(t, "dave", "alerts", "--all", "--json").Want(t, 0).Out; strings.Contains(alerts, "pim-ssh-oncall approved") {
 		t.Errorf("the bot's approval raised an alert:\n%s", alerts)
 	}
 

@@ -119,11 +119,16 @@ func (c connection) printInFull(alerts []alert.Alert) {
 	for _, a := range alerts {
 		c.Term.Result("%s  %s  %s  %s", a.ID, c.Instant(a.At), term.Cell{Text: string(a.Severity), Tone: tones[a.Severity]}, a.Rule)
 		c.Term.Result("  %s", a.Text)
-		if a.AcknowledgedBy != "" {
+		switch by := a.ClosedBy; {
+		case by.Revision != 0:
+			c.Term.Result("  closed by policy revision %d, event %d in the audit log", by.Revision, by.Event)
+		case by.Event != 0 && !a.Routine:
+			c.Term.Result("  closed by %s's review, event %d in the audit log", a.AcknowledgedBy, by.Event)
+		case a.AcknowledgedBy != "":
 			c.Term.Result("  acknowledged by %s", a.AcknowledgedBy)
-		} else if a.Routine {
+		case a.Routine:
 			c.Term.Result("  routine: nothing to acknowledge")
-		} else {
+		default:
 			c.Term.Result("  next: %s", c.InProfile(NextStep(c.Connection, a)))
 		}
 	}

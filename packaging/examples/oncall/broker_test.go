@@ -152,7 +152,7 @@ func TestWithARealBroker(t *testing.T) {
 	d.pim(t, "bob", "approve", "--yes", id)
 	var alerts string
 	wait.Within(t, "the alert about bob", time.Minute, func() bool {
-		alerts = d.pim(t, "frank", "alerts", "--json")
+		alerts = d.pim(t, "frank", "alerts", "--all", "--json")
 		return strings.Contains(alerts, "bob approved db-admin for erin only")
 	})
 	if strings.Contains(alerts, "pim-ssh-oncall approved") {

@@ -39,6 +39,7 @@ func newEventfulQuarter(t *testing.T, hosts, grants int) eventfulQuarter {
 	q.Quarter = logtest.NewQuarter(t, hosts, grants, func(doc *policy.Document) {
 		doc.V = 5
 		addUsers("yann", "zoe")(doc)
+		doc.Alerts = map[policy.AlertRule]policy.AlertSetting{policy.FastApproval: {Severity: policy.Info}} // so that they stay open
 		emergency := doc.Roles["root"]
 		emergency.Emergency = true
 		emergency.PlainKey = true
