@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash"
+	"os"
 	"slices"
 
 	"pim-ssh/broker/policy"
@@ -11,6 +12,8 @@ import (
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/sudoers/sudoersfile"
 )
 
 // CheckHealth checks everything that CheckEnforcement does not.
@@ -84,11 +87,12 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 
 // checkAdvice finds problems that give no privileges by themselves but should be fixed: sudo Defaults that let an
 // allowed command run another, secrets that other users can read, and accounts with systemd lingering enabled.
-func checkAdvice(ctx context.Context, p HostState) []Finding {
+func checkAdvice(_ context.Context, p HostState) []Finding {
 	if p.Unread != nil || !enforce.Enforcing() {
 		return nil
 	}
-	sudo, _ := enforce.SudoTools(p.Platform.Sudo).Probe(ctx) // checkVersions reports the error
-	all, _ := allSudoers(ctx, sudo)                          // the Findings function reports the error
+	// Use our own parser, because the output of cvtsudoers does not tell Defaults:NAME from Defaults>NAME.
+	hostname, _ := os.Hostname()
+	all, _ := sudoersfile.Read("/", hostname, configfiles.SudoersFile) // the Findings function reports the error
 	return slices.Concat(verifyDefaults(all, p.host().KeepSudoers()...), verifySecrets(), p.host().VerifyLinger())
 }

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/sudoers/sudoersfile"
 )
 
 // wideningDefaults are sudoers Defaults with which a user can get more than the commands that a rule allows. They pass
@@ -27,12 +28,12 @@ var wideningDefaults = []struct {
 	{"noexec_file", nil, nil},
 }
 
-// verifyDefaults reports the wideningDefaults that are set. It skips settings for accounts that keep their own sudo
-// rules, because those hold no grants.
-func verifyDefaults(all sudoers.File, keepSudoers ...statement.Account) []Finding {
+// verifyDefaults reports the wideningDefaults that are set. It skips Defaults:NAME for accounts that keep their own sudo
+// rules, because those hold no grants. Defaults for a target user, a host or a command of that name apply to every caller.
+func verifyDefaults(all sudoersfile.Sudoers, keepSudoers ...statement.Account) []Finding {
 	var found []Finding
-	for _, d := range all.Defaults {
-		if slices.Contains(keepSudoers, statement.Account(sudoers.FormatItems(d.Binding))) {
+	for i, d := range all.Defaults {
+		if all.Scopes[i] == ":" && slices.Contains(keepSudoers, statement.Account(sudoers.FormatItems(d.Binding))) {
 			continue
 		}
 		for _, option := range d.Options {

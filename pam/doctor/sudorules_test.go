@@ -14,6 +14,7 @@ import (
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/sudoers/sudoersfile"
 )
 
 // Only exemptions and rules with an end may follow our deny rule. Anything may come before it.
@@ -72,20 +73,22 @@ func TestSudoRuleAfterOurDenyForServiceAccounts(t *testing.T) {
 }
 
 func TestWideningSudoDefaults(t *testing.T) {
-	for options, wide := range map[string]bool{
-		`{"env_reset":true}`: false, `{"env_reset":false}`: true, `{"setenv":true}`: true, `{"use_pty":true}`: false,
-		`{"operation":"list_add","env_keep":["LANG","LC_ALL"]}`:     false,
-		`{"operation":"list_add","env_keep":["LANG","LD_PRELOAD"]}`: true,
-		`{"operation":"list_remove","env_keep":["LD_PRELOAD"]}`:     false, `{"env_keep":["PYTHONPATH"]}`: true,
-		`{"env_keep":"*"}`:        true,
-		`{"group_plugin":"x.so"}`: true, `{"sudoedit_checkdir":false}`: true, `{"sudoedit_checkdir":true}`: false,
+	for line, isReported := range map[string]bool{
+		"Defaults env_reset": false, "Defaults !env_reset": true, "Defaults setenv": true, "Defaults use_pty": false,
+		`Defaults env_keep += "LANG LC_ALL"`: false, `Defaults env_keep += "LANG LD_PRELOAD"`: true,
+		"Defaults env_keep -= LD_PRELOAD": false, "Defaults env_keep = PYTHONPATH": true, `Defaults env_keep = "*"`: true,
+		"Defaults group_plugin=x.so": true, "Defaults !sudoedit_checkdir": true, "Defaults sudoedit_checkdir": false,
+
+		// postgres keeps its own sudo rules.
+		"Defaults:postgres setenv": false, "Defaults:postgres,alice setenv": true, "Defaults:!postgres setenv": true,
+		"Defaults>postgres setenv": true, "Defaults@postgres setenv": true, "Defaults!/usr/bin/postgres setenv": true,
 	} {
-		var all sudoers.File
-		if err := json.Unmarshal([]byte(`{"Defaults":[{"Options":[`+options+`]}]}`), &all); err != nil {
-			t.Fatal(err)
+		all, err := sudoersfile.Parse([]byte(line + "\n"))
+		if err != nil || len(all.Defaults) != 1 {
+			t.Fatalf("%s: %v, %v", line, all.Skipped, err)
 		}
-		if got := verifyDefaults(all); (len(got) > 0) != wide {
-			t.Errorf("%s: %v", options, ids(got))
+		if got := verifyDefaults(all, "postgres"); (len(got) > 0) != isReported {
+			t.Errorf("%s: %v", line, ids(got))
 		}
 	}
 }
