@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
+	"pim-ssh/pam/agent/blocklist"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
@@ -150,11 +151,16 @@ func grantOnlyNames(p configfiles.Plan) string {
 	return text.Join(p.GrantOnly, ", ")
 }
 
-// warnOfClosedWays warns that grants and break-glass keys no longer give access to this host. The admin could be locked
+// warnOfNotEnforcing warns that grants and break-glass keys no longer give access to this host. The admin could be locked
 // out after logging out, because the keys and sudo rules that they used before pim-ssh may have been removed long ago.
-func warnOfClosedWays() {
+// It also names the blocked keys, which this host no longer refuses.
+func warnOfNotEnforcing() {
 	fmt.Fprintln(os.Stderr, "pim-hostd: grants and break-glass keys no longer give access to this host; before you log "+
 		"out, check from another terminal that you can log in and become root without them")
+	if keys := blocklist.Describe(stateDir, runDir); len(keys) > 0 {
+		fmt.Fprintf(os.Stderr, "pim-hostd: these blocked keys work again wherever an authorized_keys file lists them, so "+
+			"remove them there:\n  %s\n", strings.Join(keys, "\n  "))
+	}
 }
 
 // printEffectiveAgain lists the sudo rules that take effect now that the host has stopped enforcing. They may include

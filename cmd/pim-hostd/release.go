@@ -11,12 +11,11 @@ import (
 
 func observeHere(ctx context.Context) error {
 	back := doctor.IneffectiveRules(ctx, platform.Sudo)
-	enforced := enforce.Enforcing()
+	if enforce.Enforcing() {
+		defer warnOfNotEnforcing() // also after an error, because the first step ends enforcement
+	}
 	if err := enforce.Observe(ctx, platform); err != nil {
 		return err
-	}
-	if enforced {
-		defer warnOfClosedWays()
 	}
 	fmt.Fprintln(stdout, "this host is in observe mode: it refuses nothing, and logs what it would refuse")
 	printEffectiveAgain(back)
@@ -38,12 +37,11 @@ func observeHere(ctx context.Context) error {
 
 func releaseHere(ctx context.Context) error {
 	back := doctor.IneffectiveRules(ctx, platform.Sudo)
-	enforced := enforce.Enforcing()
+	if enforce.Enforcing() {
+		defer warnOfNotEnforcing() // also after an error, because the first step ends enforcement
+	}
 	if err := enforce.Release(ctx, platform); err != nil {
 		return err
-	}
-	if enforced {
-		defer warnOfClosedWays()
 	}
 	fmt.Fprintln(stdout, "all changes to /etc have been undone: logins and sudo work as they did before pim-ssh")
 	printEffectiveAgain(back)

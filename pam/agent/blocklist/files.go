@@ -61,6 +61,20 @@ func Open(c Config) *List {
 	return l
 }
 
+// Describe returns "FINGERPRINT of USER" for each blocked SSH key in the lists in these directories, sorted.
+func Describe(dirs ...string) (keys []string) {
+	for _, dir := range dirs {
+		blocked, _ := parseList(readRegular(filepath.Join(dir, listName)))
+		for key, b := range blocked {
+			if !key.IsPasskey() {
+				keys = append(keys, key.Fingerprint()+" of "+string(b.of))
+			}
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
 // readRegular returns the content of a regular file, and nothing for anything else.
 func readRegular(path string) []byte {
 	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
