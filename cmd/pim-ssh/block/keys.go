@@ -159,7 +159,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 	c.Term.Info("blocked %s of %s, and ended every request and grant that depends on it", keys, body.Of)
 	for _, key := range body.Keys {
 		if c.Policy().ListsPasskey(body.Of, key) {
-			c.Term.Info("next, a steward removes the passkey from the policy: %s", ReplaceCommand(body.Of, key))
+			c.Term.Info("next, a steward removes the passkey from the policy: %s", ReplaceCommand(body.Of, key, true))
 		}
 	}
 	if !slices.ContainsFunc(body.Keys, func(key statement.Key) bool { return !key.IsPasskey() }) {
@@ -171,8 +171,9 @@ func printChange(c *cli.Connection, body statement.Block) {
 	if listed < 0 {
 		return
 	}
-	c.Term.Info("if %s has left, a steward runs: pim-ssh user remove %[1]s", body.Of)
-	c.Term.Info("otherwise, a steward can replace their keys: %s", ReplaceCommand(body.Of, body.Keys[listed]))
+	hasOthers := len(cli.Without(c.Policy().People[body.Of].Keys, body.Keys...)) > 0
+	c.Term.Info(`if %s has left, a steward runs: pim-ssh user remove %[1]s --block --why "…"`, body.Of)
+	c.Term.Info("otherwise, a steward runs: %s", ReplaceCommand(body.Of, body.Keys[listed], hasOthers))
 	WarnOfPoolKeys(c, body.Of)
 	if c.Policy().Steward(body.Of) {
 		c.Term.Warn("%s is a steward: a blocked key can still sign policy revisions until it is removed from the policy", body.Of)
@@ -205,10 +206,14 @@ func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block
 	uses.PrintGaps(c.Env)
 }
 
-// ReplaceCommand returns the command that a steward runs to take a key out of the policy.
-func ReplaceCommand(of statement.Person, key statement.Key) string {
-	if key.IsPasskey() {
+// ReplaceCommand returns the command that a steward runs to take a key out of the policy. If the user has other
+// keys that still work, the command keeps them.
+func ReplaceCommand(of statement.Person, key statement.Key, hasOthers bool) string {
+	switch {
+	case key.IsPasskey():
 		return "pim-ssh user remove " + string(of) + " --passkey " + key.Fingerprint()
+	case hasOthers:
+		return "pim-ssh user remove " + string(of) + " --keys " + key.Fingerprint()
 	}
 	return "pim-ssh user add " + string(of) + " --lost"
 }

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/block"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests/eligibility"
@@ -66,9 +67,14 @@ func blockedKeyItems(ctx context.Context, c *cli.Connection) (items []Item, _ er
 	if broker.KindOf(err) == broker.Missing { // Brokers of version 0.1.0 lack this endpoint.
 		return nil, nil
 	}
+	var keys []statement.Key
+	for _, b := range blocked {
+		keys = append(keys, b.Key)
+	}
 	for _, b := range blocked {
 		if c.Policy().HoldsKeyOrPasskey(b.Of, b.Key) {
-			task := taskJSON{"replace_key", string(b.Of), block.ReplaceCommand(b.Of, b.Key)}
+			hasOthers := len(cli.Without(c.Policy().People[b.Of].Keys, keys...)) > 0
+			task := taskJSON{"replace_key", string(b.Of), block.ReplaceCommand(b.Of, b.Key, hasOthers)}
 			items = append(items, task.item(b.At, fmt.Sprintf("%s blocked a key of %s: %q%s", b.By, b.Of, b.Why, cli.Unverified)))
 		}
 	}

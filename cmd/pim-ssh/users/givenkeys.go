@@ -45,6 +45,9 @@ func (ch *change) readKeys(ctx context.Context, c *cli.Connection, o addOptions)
 }
 
 func remindToBlock(c *cli.Connection, user statement.Person) {
+	if n := len(c.Policy().People[user].Keys); n > 1 {
+		c.Term.Warn("this replaces all %d keys of %s; to find and block only the lost one instead: pim-ssh user show %[2]s", n, user)
+	}
 	// Skip the reminder if the steward is replacing their own keys. If they blocked those keys first, they could no
 	// longer propose this change.
 	if user != c.Person() {

@@ -170,11 +170,18 @@ func showCommand(env *cli.Env) *cobra.Command {
 			if c.JSON() {
 				return c.Term.JSON(d)
 			}
-			c.Term.Card(term.Card{Title: string(user), Fields: d.Facts()}.With(d.Folded()).With([]term.Field{
+			credentials := d.Folded()
+			if len(d.Keys) > 0 {
+				credentials[0].Lines = describeKeys(cmd.Context(), c, d)
+			}
+			c.Term.Card(term.Card{Title: string(user), Fields: d.Facts()}.With(credentials).With([]term.Field{
 				{Label: "eligible", Lines: slices.Compact(d.eligibility)},
 				{Label: "approves", Lines: cli.Strings(d.Approves)},
 				{Label: "note", Lines: cli.NonEmpty(d.Caveat)},
 			}))
+			if len(d.Keys) > 1 && len(d.Subjects) == 0 { // a lost computer may also have an SSO session
+				c.Term.Info(`if one computer is lost, block only its key: pim-ssh block SHA256:… --why "lost computer"`)
+			}
 			c.Term.Info("for grants and blocks, run:\n  pim-ssh access list --user %s\n  pim-ssh block --list", cli.ShellWord(string(user)))
 			return nil
 		},
