@@ -28,20 +28,17 @@ func Leaver(ctx context.Context, c *cli.Connection, user statement.Person, why s
 	return err
 }
 
-// LastListing returns the newest revision that lists a user, or nil if none ever has.
-func LastListing(c *cli.Connection, user statement.Person) *policy.Document {
-	for doc := range c.Chain().Versions(1, policy.TopicUser(user)) {
-		if _, isListed := doc.People[user]; isListed {
-			return doc
-		}
-	}
-	return nil
-}
-
 // Unblocked returns the keys and SSO identities of a current or former user that the brokers do not report as blocked.
 // It leaves out those that now belong to another user, as after a change of name.
 func Unblocked(ctx context.Context, c *cli.Connection, user statement.Person) ([]statement.Key, []api.SeenSubject) {
-	typed := change{name: string(user), isLeaver: true, revisions: append(Revisions(ctx, c), LastListing(c, user))}
+	typed := change{name: string(user), isLeaver: true, revisions: Revisions(ctx, c)}
+	for doc := range c.Chain().Versions(1, policy.TopicUser(user)) { // newest first
+		if _, isListed := doc.People[user]; isListed {
+			typed.revisions = append(typed.revisions, doc)
+			break
+		}
+	}
+
 	// The first two calls fail only if the user has nothing of that kind. If the others fail, nothing counts as blocked.
 	_, keys, _ := typed.findKeys(ctx, c)
 	subjects, _ := listedSubjects(typed.revisions, user, "")

@@ -140,7 +140,7 @@ func (c *personChange) publish(ctx context.Context, env *cli.Env, edit func() er
 	} else {
 		err = c.proposeChange(ctx, to, edit)
 	}
-	if err == nil && c.removesUser() {
+	if err == nil && c.removesUser() && (c.block || !c.before.Blocker(c.person)) { // a blocker has no account on any host
 		c.sayWhatStaysOpen(ctx, to)
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -63,7 +64,7 @@ func (c *personChange) blockAndRemove(ctx context.Context, to *cli.Connection) e
 	c.before = *to.Policy()
 	notListed := c.checkKnown()
 	switch {
-	case block.LastListing(to, c.person) == nil:
+	case notListed != nil && !slices.Contains(slices.Collect(maps.Values(to.Chain().LastOwners())), c.person):
 		return notListed
 	case c.person == to.Person():
 		return cli.Usage("ask another steward to run this command", "you could not remove yourself after blocking your own keys")
@@ -98,6 +99,9 @@ func (c *personChange) sayWhatStaysOpen(ctx context.Context, to *cli.Connection)
 		open = append(open, "their keys on any host that does not enforce")
 	} else if hosts := uses.Accepting(); len(hosts) > 0 {
 		open = append(open, "their keys on "+summary.Some(hosts, ", "))
+	}
+	if to.Policy().Steward(c.person) {
+		open = append(open, "their signature on a policy revision")
 	}
 	if _, isCustodian := to.Policy().Custodians()[policy.CustodianName(c.person)]; isCustodian {
 		open = append(open, "their break-glass key")
