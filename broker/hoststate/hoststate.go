@@ -70,7 +70,7 @@ const SilentID = "silent"
 func Silent(why string) Finding {
 	return RefusesEverything(SilentID, why,
 		"pim-hostd doctor; if the agent or its uplink hangs: systemctl restart pim-hostd; if no grant gives you root, "+
-			"log in with break-glass or at the console; if the machine was rebuilt: pim-ssh host add")
+			"log in with break-glass or at the console; if the machine was rebuilt: pim-ssh host add NAME")
 }
 
 // FromReport derives a State from a host's readiness report, for hosts that do not send a State. policyVersion is the
