@@ -29,7 +29,9 @@ const maxShown = 20
 
 // printFirstEnforce prints what changed, what is refused from now on, and how to get back in.
 func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, before hostUse) {
-	fmt.Fprintf(w, "changed: %s\n", strings.Join(enforce.Host{Plan: f.plan}.Changes(), ", "))
+	if !isBrief {
+		fmt.Fprintf(w, "changed: %s\n", strings.Join(enforce.Host{Plan: f.plan}.Changes(), ", "))
+	}
 	if host, err := (enforce.Host{Plan: f.plan}).WithAccounts(); err == nil {
 		for _, c := range host.Overrides(ctx) {
 			fmt.Fprintf(w, "%s: %s\n", c.Where, c.What)
@@ -77,7 +79,7 @@ func (f hostPlan) lockedOut() string {
 // printCrontabs tells root how to manage the cron jobs of the accounts that enforce adds to cron.deny.
 func (f hostPlan) printCrontabs(w io.Writer, when string) {
 	accounts := slices.DeleteFunc(slices.Clone(f.plan.GrantOnly), func(a statement.Account) bool { return a == "root" })
-	if _, err := exec.LookPath("crontab"); err == nil && len(accounts) > 0 {
+	if _, err := exec.LookPath("crontab"); err == nil && len(accounts) > 0 && !isBrief {
 		fmt.Fprintf(w, "crontab refuses %s %s, even with root's crontab -u; their jobs in /var/spool/cron keep running\n"+
 			"  add new ones to /etc/cron.d (in Ansible: cron_file)\n", text.Join(accounts, ", "), when)
 	}

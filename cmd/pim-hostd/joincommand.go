@@ -57,8 +57,10 @@ var joinCommand = program.Command{
 			// Joining runs the code of `pim-hostd check`, `observe` and `enforce`. Send their output to stderr, so that
 			// stdout has only the result of join.
 			stdout = &program.Output{To: os.Stderr}
+			isBrief = true
 			result, err := joinHere(ctx, line, keyType, *enforces, *replaces, *yes)
 			stdout = results
+			isBrief = false
 			if err != nil {
 				return err
 			}

@@ -115,6 +115,29 @@ func TestWithoutCustodiansTheFirstEnforceSaysHowToOpenTheConsole(t *testing.T) {
 	}
 }
 
+func TestJoinLeavesOutWhatNeedsNoDecision(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.tool("crontab", "")
+	f := hostPlan{host: "db1", doc: &policy.Document{}}
+	f.plan.GrantOnly = []statement.Account{"deploy"}
+	f.plan.People = []statement.Account{"alice"}
+	use := hostUse{sudo: map[sudoCommand]int{{"alice", "root", "/bin/nightly", false}: 30, {"alice", "root", "/bin/once", false}: 1}}
+	defer func() { isBrief = false }()
+	for _, isBrief = range []bool{false, true} {
+		var printed strings.Builder
+		f.printFirstEnforce(t.Context(), &printed, &printed, use)
+		for text, isNeeded := range map[string]bool{"changed: ": false, "crontab refuses": false, "/bin/once": false,
+			"/bin/nightly": true, "if you are locked out": true} {
+			if want := isNeeded || !isBrief; strings.Contains(printed.String(), text) != want {
+				t.Errorf("brief: %t; want %q: %t\n%s", isBrief, text, want, &printed)
+			}
+		}
+	}
+}
+
 func TestReplaceFallsBackToTheBrokerOnThisMachine(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {

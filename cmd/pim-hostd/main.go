@@ -17,6 +17,9 @@ import (
 // stdout is where commands print their results. A failed write makes the program exit with an error.
 var stdout = &program.Output{To: os.Stdout}
 
+// isBrief is set by join. The reports of observe and enforce then leave out what needs no decision.
+var isBrief bool
+
 func main() {
 	args := os.Args[1:]
 	if !slices.Equal(args, []string{"run"}) { // the agent's unit sets its own umask

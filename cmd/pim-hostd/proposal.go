@@ -94,7 +94,8 @@ func (p *proposal) addSudoRuns() {
 		switch {
 		case r.by == policy.BreakglassAccount: // custodians need neither a grant nor an exemption
 		case !p.isService(r.by):
-			if shown[r.by] < maxShownPerUser {
+			// The most frequent command comes first, so a job that shares a user's account still appears.
+			if shown[r.by] == 0 || (shown[r.by] < maxShownPerUser && !isBrief) {
 				p.needsGrant = append(p.needsGrant, fmt.Sprintf("%s as %s, %s: %s", r.by, r.as, countText(p.sudo[r]), r.command))
 			}
 			shown[r.by]++

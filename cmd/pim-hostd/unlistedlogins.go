@@ -29,6 +29,9 @@ func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when str
 	}
 
 	seen := countUnlistedLogins(recentLogins(ctx), f.plan, isLocal)
+	if isBrief && len(seen) == 0 {
+		return
+	}
 	fmt.Fprintf(w, "\n"+
 		"users' own accounts accept only keys that the policy lists; recent logins that are refused %s: %d\n", when, len(seen))
 	for _, l := range byCount(seen)[:min(len(seen), maxShown)] {

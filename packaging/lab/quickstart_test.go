@@ -50,7 +50,7 @@ func (r *guideReader) followOnVM(t *testing.T, name, login string, more []func(*
 	r.followGuide(t, "quickstart.md", guideChecks{
 		"3. Add the host": func(t *testing.T, follow func()) {
 			follow()
-			for _, wrong := range []string{"root's password", "passwd root", "this shell", "account: admin", "[y/N]"} {
+			for _, wrong := range []string{"root's password", "passwd root", "this shell", "account: admin", "[y/N]", "changed: /"} {
 				if strings.Contains(r.output, wrong) {
 					t.Errorf("join says %q", wrong)
 				}
