@@ -18,8 +18,10 @@ import (
 // takeID configures cmd to accept one request or grant ID, and to pass it to the run callback. The list callback
 // returns the IDs to offer in shell completion, and in a menu if the user gives no ID. The hint is a command that lists
 // IDs, which usage errors suggest.
+//
+// If isOnly is not nil and the list has one entry, there is no menu. takeID sets *isOnly instead, and run must ask.
 func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Context, *cli.Connection) ([]client.Request, error),
-	run func(ctx context.Context, c *cli.Connection, id string) error) {
+	isOnly *bool, run func(ctx context.Context, c *cli.Connection, id string) error) {
 	cmd.ValidArgsFunction = cli.CompleteIDs(env, list)
 	cmd.Args = cli.AtMostOneArg("ID", hint)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -42,6 +44,10 @@ func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Con
 		}
 		if len(offered) == 0 {
 			return cli.Missing(hint, "there is nothing to %s", cmd.Name())
+		}
+		if len(offered) == 1 && isOnly != nil {
+			*isOnly = true
+			return run(ctx, c, string(offered[0].ID()))
 		}
 		r, err := choose(ctx, c, cmd.Name(), offered)
 		if err != nil {
@@ -70,11 +76,16 @@ func choose(ctx context.Context, c *cli.Connection, verb string, offered []clien
 	if len(offered) == 1 {
 		c.Term.Warn("%s", term.Brief(lines[0], c.Term.Columns()))
 		answer, err := c.Term.Ask(ctx, verb+" this one? [y/N]")
-		if !slices.Contains([]string{"y", "yes", "1"}, strings.ToLower(answer)) {
-			err = cmp.Or(err, term.ErrNoChoice)
-		}
-		return offered[0], err
+		return offered[0], cmp.Or(err, checkPicked(answer))
 	}
 	i, err := c.Term.Choose(ctx, verb+" which one?", lines)
 	return offered[i], err
+}
+
+// checkPicked returns an error unless the answer picks the only request on offer.
+func checkPicked(answer string) error {
+	if slices.Contains([]string{"y", "yes", "1"}, strings.ToLower(answer)) {
+		return nil
+	}
+	return term.ErrNoChoice
 }

@@ -28,6 +28,7 @@ type Choice struct {
 	Verdict statement.Verdict
 	Reason  string
 	yes     bool
+	isOnly  bool // the user gave no ID, and only one request is waiting
 
 	// The remaining fields are used only for approvals.
 	Code     string // a TOTP or recovery code
@@ -84,7 +85,7 @@ func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Comm
 			"with your own key and applies only to the exact request that you were shown. Without a terminal,\n" +
 			"--yes is required. Without an ID, you pick from a list and always confirm.",
 	}
-	takeID(env, cmd, "pim-ssh inbox", inboxRequests, func(ctx context.Context, c *cli.Connection, id string) error {
+	takeID(env, cmd, "pim-ssh inbox", inboxRequests, &flags.isOnly, func(ctx context.Context, c *cli.Connection, id string) error {
 		if cmd.Flags().NArg() == 0 {
 			// Ignore --yes if the request was picked from a list, which shows too little to sign without confirmation.
 			flags.yes = false
@@ -125,6 +126,18 @@ func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) err
 			s := requestview.Summarise(c, r)
 			c.Term.Warn("%s (%s risk)", s.Sentence, s.Risk.Level)
 			return nil
+		}
+		if flags.isOnly {
+			// In release 0.6.0, a first "y" only picked the request. Scripts may still send it, so it must not sign.
+			c.Term.StderrCard(card)
+			answer, err := c.Term.Ask(ctx, fmt.Sprintf("%s type %q", question, flags.Verdict))
+			if err != nil || strings.EqualFold(answer, string(flags.Verdict)) {
+				return err
+			}
+			if err := checkPicked(answer); err != nil {
+				return err
+			}
+			card = term.Card{}
 		}
 		return c.Agree(ctx, card, flags.yes, question, cli.Invalid("", "not %s: nothing was signed", requestview.VerdictText(flags.Verdict)))
 	})

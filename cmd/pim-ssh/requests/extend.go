@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -37,7 +38,7 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 
-	takeID(env, cmd, "pim-ssh status", ssh.OwnGrants, func(ctx context.Context, c *cli.Connection, id string) error {
+	takeID(env, cmd, "pim-ssh status", ssh.OwnGrants, nil, func(ctx context.Context, c *cli.Connection, id string) error {
 		body, err := draftExtension(ctx, c, id, hosts, flags)
 		if err != nil {
 			return err
@@ -45,10 +46,25 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		return submitOrResume(ctx, c, body, flags)
 	})
 
+	oneID := cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		// An ID could begin with 2h too, and can then be given as g-2h.
+		if i := slices.IndexFunc(args, isDuration); i >= 0 {
+			fixed := strings.Join(slices.Insert(slices.Clone(args), i, "--for"), " ")
+			return cli.Usage("pim-ssh extend "+fixed+` --why "…"`, "%s is a duration, which needs --for", args[i])
+		}
+		return oneID(cmd, args)
+	}
+
 	flags.register(cmd)
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "extend only on these `HOSTS` of the grant (comma-separated)")
 	_ = cmd.RegisterFlagCompletionFunc("host", completeRequestedHosts(env)) // fails only for an unknown flag
 	return cmd
+}
+
+func isDuration(typed string) bool {
+	_, err := cli.ParseDuration(typed)
+	return err == nil
 }
 
 func draftExtension(ctx context.Context, c *cli.Connection, id string, only []string,
