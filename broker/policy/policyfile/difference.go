@@ -61,10 +61,10 @@ func compare(old, new *policy.Document, how layout) *changes {
 	if new.Stops != "" && new.Revision == old.Revision+1 {
 		c.add("none: it stops the waiting revision %s", new.Stops)
 	}
-	if old.Expires != new.Expires && new.Expires != 0 {
-		c.add("the policy expires %s%s", new.Expires, was(old.Expires.String()))
-		c.summarised++
-		c.rankFrom(len(c.lines)-1, harmless)
+	if c.short {
+		defer c.expiry() // almost every revision changes it, so a signer should first see what else changes
+	} else {
+		c.expiry()
 	}
 
 	c.people()
@@ -115,6 +115,14 @@ func compare(old, new *policy.Document, how layout) *changes {
 
 	c.descriptions() // descriptions come last, because an alert shows only the first few lines
 	return c
+}
+
+func (c *changes) expiry() {
+	if c.old.Expires != c.new.Expires && c.new.Expires != 0 {
+		c.add("the policy expires %s%s", c.new.Expires, was(c.old.Expires.String()))
+		c.summarised++
+		c.rankFrom(len(c.lines)-1, harmless)
+	}
 }
 
 // changes collects the lines of one Difference.

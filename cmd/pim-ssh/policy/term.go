@@ -42,7 +42,7 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	doc := c.Policy()
 	term, known := currentTerm(ctx, c)
 	if known && term > 0 {
-		c.Term.Info("the new revision will be valid for %s, as the brokers report revision %d was", days(term), doc.Revision)
+		c.Term.Detail("the new revision will be valid for %s, as the brokers report revision %d was", days(term), doc.Revision)
 		return term
 	}
 
