@@ -25,7 +25,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 		why   string
 	}{
 		"an invented grant: a request and no approval": {
-			func(a attacker) broker.Dossier { return a.dossier(a.request) }, broker.Denied, "1 more approvals needed"},
+			func(a attacker) broker.Dossier { return a.dossier(a.request) }, broker.Denied, "approvals still needed: 1"},
 		"an invented grant: nothing at all": {
 			func(attacker) broker.Dossier { return broker.Dossier{} }, broker.Invalid, "payload"},
 		"an invented request: alice's name, mallory's key": {

@@ -43,7 +43,7 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 		"the approver was removed": {[]func(*policy.Document){role(approvers(1, "carol"))}, "not an approver",
 			0},
 		"one approval no longer is enough": {[]func(*policy.Document){role(approvers(2, "approvers"))},
-			"1 more approvals", 0},
+			"approvals still needed: 1", 0},
 		"the approver's key was rotated":     {[]func(*policy.Document){newKey("bob")}, "does not belong to them", 0},
 		"the holder's key was rotated":       {[]func(*policy.Document){newKey("alice")}, "does not belong to them", 0},
 		"an uninvolved key was rotated":      {[]func(*policy.Document){newKey("carol")}, "", 1800},

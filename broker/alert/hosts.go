@@ -185,7 +185,7 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 	if len(appeared) > 0 {
 		d.occurredOnHost(policy.StandingPrivilege, identical(appeared), Alert{Host: name, Next: "pim-ssh audit standing"},
 			"standing privileges (access without a grant) on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
-			summary.Some(hostprivileges.WorstFirst(appeared), "; "))
+			hostprivileges.Readable(summary.Some(hostprivileges.WorstFirst(appeared), "; ")))
 	}
 
 	h.Listed = true

@@ -10,6 +10,7 @@ var rules4Wordings = map[broker.Code]broker.Wording{
 	"approval-too-long": {Text: "{person} approved {approved} s, but {asked} s were asked",
 		Hint: "approve again with a shorter one"},
 	"approvals-leave-no-host":   {Text: "the approvals of {request} leave no host"},
+	"approvals-missing":         {Text: "{missing} more approvals needed"},
 	"approvals-missing-ignored": {Text: "{missing} more approvals needed; one does not count"},
 	"broker-add-not-operator":   {Text: "no operator adds a broker with this statement of {person}"},
 	"broker-disk-differs":       {Text: "{broker} is a member with disk {disk}"},

@@ -50,6 +50,15 @@ func GroupPrivilege(account, group, means string) Privilege {
 	return Privilege{Kind: KindGroup, Subject: account, Detail: group + ", " + means}
 }
 
+// BySudoRules describes a group that gives privileges only through sudo and polkit rules. Do not reword it: brokers
+// would raise an alert about a new privilege for every host.
+const BySudoRules = "what sudo's rules say of it"
+
+// Readable rewords BySudoRules in the text of a privilege, for display.
+func Readable(privilege string) string {
+	return strings.ReplaceAll(privilege, BySudoRules, "with that group's sudo rules")
+}
+
 // Group returns the group of a GroupPrivilege.
 func (p Privilege) Group() string {
 	group, _, _ := strings.Cut(p.Detail, ",")

@@ -21,11 +21,11 @@ func TestARemovedKeyIsNotCalledForeign(t *testing.T) {
 
 func TestAGrantThatARevisionEndedSaysSo(t *testing.T) {
 	for want, why := range map[string]broker.Reason{
-		"the policy changed: 1 more approvals needed": {Code: "approvals-missing", Args: []string{"1"}},
-		"the policy changed: 2 more approvals needed": {Text: "2 more approvals needed"}, // rules 4
-		"the policy changed: alice":                   {Code: "not-eligible", Args: []string{"alice", "root"}},
-		"a policy change removed alice":               {Code: "key-foreign", Args: []string{"request", "alice", "SHA256:abc"}},
-		"role root ends a grant":                      {Code: "alert-ends-grant", Args: []string{"root", "residue"}},
+		"the policy changed: approvals still needed: 1": {Code: "approvals-missing", Args: []string{"1"}},
+		"the policy changed: 2 more approvals needed":   {Text: "2 more approvals needed"}, // rules 4
+		"the policy changed: alice":                     {Code: "not-eligible", Args: []string{"alice", "root"}},
+		"a policy change removed alice":                 {Code: "key-foreign", Args: []string{"request", "alice", "SHA256:abc"}},
+		"role root ends a grant":                        {Code: "alert-ends-grant", Args: []string{"root", "residue"}},
 	} {
 		if got := Reason(&event.GrantRevoked{Why: why}); !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -50,7 +50,7 @@ func restoreCommand(flags *flag.FlagSet) program.Action {
 		}
 
 		fmt.Fprintf(stdout,
-			"epoch %d begins with %d events, restored by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
+			"restore %d: %d events, restored by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
 			body.Person, body.Why)
 		if brokers > 1 {
 			fmt.Fprintf(stdout,

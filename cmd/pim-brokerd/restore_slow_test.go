@@ -75,7 +75,7 @@ func TestBackedUpUnderLoadAndRestored(t *testing.T) {
 		_, _, code := frank.run("audit", "verify")
 		return code == 0
 	})
-	if said := frank.mustRun(0, "audit", "verify"); !strings.Contains(said, "epoch 1 begins at event") ||
+	if said := frank.mustRun(0, "audit", "verify"); !strings.Contains(said, "restore 1, at event") ||
 		!strings.Contains(said, "no newer backup is left") {
 		t.Errorf("the auditor, who has seen more, hears %s", said)
 	}

@@ -106,7 +106,7 @@ func (r *backingUp) goOn(frank *cliUser) {
 	for _, name := range r.names {
 		r.checkpoint(name, answer.Index)
 	}
-	r.wantSaid(frank.mustRun(0, "audit", "verify"), fmt.Sprintf("epoch %d begins", r.epoch))
+	r.wantSaid(frank.mustRun(0, "audit", "verify"), fmt.Sprintf("restore %d, at event", r.epoch))
 }
 
 func TestBackupAndRestoreBesideAnArchive(t *testing.T) {

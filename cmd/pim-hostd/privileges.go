@@ -106,7 +106,7 @@ func standingHere(ctx context.Context) error {
 		return err
 	}
 	for _, item := range found.Standing {
-		fmt.Fprintln(stdout, item)
+		fmt.Fprintln(stdout, hostprivileges.Readable(item.String()))
 	}
 	for _, why := range append(found.Failed, found.Snapshot.LeftOut...) {
 		fmt.Fprintln(os.Stderr, "pim-hostd: not scanned:", why)

@@ -200,12 +200,12 @@ var factorForgeries = []forgery{
 		why: "is granted without approval, so a security key must sign the request", forge: func(a attempt) broker.Dossier {
 			return dossierOf(a.Ask("alice", "emergency", hostName(a.host), 600, a.key, nil))
 		}},
-	{sentence: "two groups, and a yes of one only", overStream: true, why: "1 more approvals needed",
+	{sentence: "two groups, and a yes of one only", overStream: true, why: "approvals still needed: 1",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "both", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "two groups, and one person who is in both", overStream: true, why: "1 more approvals needed",
+	{sentence: "two groups, and one person who is in both", overStream: true, why: "approvals still needed: 1",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "both", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.Approve("carol", r, nil))
@@ -216,7 +216,7 @@ var factorForgeries = []forgery{
 			return dossierOf(r, a.Approve("carol", r, nil), a.Approve("carol", r, nil))
 		}},
 	{sentence: "two groups, and a yes that was over before the other came", overStream: true,
-		why: "1 more approvals needed", forge: func(a attempt) broker.Dossier {
+		why: "approvals still needed: 1", forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "both", hostName(a.host), 600, a.key, func(r *statement.Request) { r.Created -= 300 })
 			early := a.Approve("bob", r, func(d *statement.Decision) {
 				d.NotAfter = d.Created - 100
@@ -260,7 +260,7 @@ var factorForgeries = []forgery{
 	{sentence: "an eligibility for other hosts", overStream: true, why: "alice is not eligible for role elsewhere",
 		forge: func(a attempt) broker.Dossier { return a.plain("elsewhere") }},
 	{sentence: "a standing assignment on other hosts, asked here without approval", overStream: true,
-		why: "1 more approvals needed", forge: func(a attempt) broker.Dossier {
+		why: "approvals still needed: 1", forge: func(a attempt) broker.Dossier {
 			d := a.plain("given")
 			d.Decisions = nil
 			return d

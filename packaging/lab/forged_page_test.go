@@ -69,9 +69,9 @@ func TestThreatACompromisedPageWithRealTaps(t *testing.T) {
 
 	const onlyApproves, otherPage = "a passkey can only be used to approve", "the mobile approval server in the policy is"
 	g.tryAll(t, []forgery{
-		{sentence: "two taps where the role takes no passkey", why: "1 more approvals needed",
+		{sentence: "two taps where the role takes no passkey", why: "approvals still needed: 1",
 			forge: tapped("none-of-one", pageOrigin, "bob", "carol")},
-		{sentence: "two taps where the role takes one of two", why: "1 more approvals needed",
+		{sentence: "two taps where the role takes one of two", why: "approvals still needed: 1",
 			forge: tapped("one-of-two", pageOrigin, "bob", "carol")},
 		{sentence: "a tap on a subdomain", why: otherPage, forge: tapped("one-of-one", "https://wiki."+pageHost, "bob")},
 		{sentence: "a tap on another port", why: otherPage, forge: tapped("one-of-one", pageOrigin+":8443", "bob")},

@@ -106,7 +106,7 @@ var forgeries = []forgery{
 			r := a.ask(nil)
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "a request that nobody approved", overStream: true, why: "1 more approvals needed",
+	{sentence: "a request that nobody approved", overStream: true, why: "approvals still needed: 1",
 		forge: func(a attempt) broker.Dossier {
 			return dossierOf(a.ask(nil))
 		}},

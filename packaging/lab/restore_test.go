@@ -193,7 +193,7 @@ func (r *lostCluster) signed(t *testing.T) {
 	}
 	got := r.sign(t, 0, "/home/dave/backup", "/home/dave/epoch")
 	t.Log(got.Err)
-	for _, words := range []string{"restore, epoch 1", "everything recorded after", "(at least ", "blocks, host"} {
+	for _, words := range []string{"restore 1", "everything recorded after", "(at least ", "blocks, host"} {
 		if !strings.Contains(got.Err, words) {
 			t.Errorf("it does not say %q", words)
 		}
@@ -284,7 +284,7 @@ func (r *lostCluster) requestsAfterRestore(t *testing.T) {
 	r.wantNoAccess(t, "erin", "db1", "postgres")
 	r.openSession(t, "7002")
 	got := r.pim(t, "frank", "audit", "verify").Want(t, 0)
-	if !strings.Contains(got.Err, "epoch 1 begins at event") || strings.Count(got.Out, ": verified: ") != 3 {
+	if !strings.Contains(got.Err, "restore 1, at event") || strings.Count(got.Out, ": verified: ") != 3 {
 		t.Errorf("the auditor gets\n%s%s", got.Out, got.Err)
 	}
 }

@@ -65,7 +65,8 @@ func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snap
 
 func (c *collector) add(i hostprivileges.Privilege) {
 	i.BreakGlass = slices.Contains(c.BreakGlass, i.Subject)
-	if a, found := c.accounts.Find(i.Subject); found && i.Used.IsZero() {
+	// A password or rule that has no effect cannot be how the account was last used.
+	if a, found := c.accounts.Find(i.Subject); found && i.Used.IsZero() && !i.Void {
 		i.Used = c.lastUsed(a)
 	}
 	c.items = append(c.items, i)
@@ -115,7 +116,7 @@ func (c *collector) addGroups() {
 			}
 			detail := "equals root"
 			if slices.Contains(sudoGroups, g.Name) {
-				detail = "what sudo's rules say of it"
+				detail = hostprivileges.BySudoRules
 			} else {
 				c.privileged[member] = "group " + g.Name
 			}

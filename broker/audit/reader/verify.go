@@ -182,7 +182,7 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 // DescribeRestore returns a sentence for display that describes a restore from backup. It names the operator who made
 // the restore, since that operator alone could have used it to remove events from the log.
 func DescribeRestore(r verifylog.Restored) string {
-	text := fmt.Sprintf("epoch %d begins at event %d: %s restored the brokers from a backup: %s", r.Epoch, r.Index, r.Person, r.Why)
+	text := fmt.Sprintf("restore %d, at event %d: %s restored the brokers from a backup: %s", r.Epoch, r.Index, r.Person, r.Why)
 	if r.Despite != "" {
 		text += "; events logged after that backup are missing: " + r.Despite
 	}

@@ -14,6 +14,7 @@ const formerRules = 6
 var formerTexts = map[broker.Code]broker.Wording{
 	"approval-too-long":          {Text: "{person} approved {approved} s, but {asked} s were asked"},
 	"approvals-leave-no-host":    {Text: "the approvals of {request} leave no host"},
+	"approvals-missing":          {Text: "{missing} more approvals needed"},
 	"approvals-missing-ignored":  {Text: "{missing} more approvals needed; one does not count"},
 	"budget-exceeded":            {Text: "{left} left: role {role} allows {time} per {per}, {person} used {used} and asks for {asked} more"},
 	"budget-spent":               {Text: "{left} left: role {role} allows {time} per {per}, {person} used {used} and asks for {asked} more"},

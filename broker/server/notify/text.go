@@ -15,7 +15,7 @@ const digestLines = 10 // maximum number of notifications in one digest
 
 var results = map[broker.EventKind]string{"GrantOpened": "granted", "RequestDenied": "denied",
 	"RequestWithdrawn": "withdrawn", "RequestExpired": "expired", "GrantRevoked": "revoked",
-	"GrantReturned": "returned", "GrantLapsed": "over"}
+	"GrantReturned": "cancelled", "GrantLapsed": "over"}
 
 var verdicts = map[statement.Verdict]string{statement.Approve: "approved", statement.Deny: "denied"}
 

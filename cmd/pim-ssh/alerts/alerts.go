@@ -106,8 +106,9 @@ func (c connection) printMostUrgent(alerts []alert.Alert) {
 	for _, severity := range []policy.Severity{policy.Critical, policy.Warning, policy.Info} {
 		for _, a := range slices.Backward(alerts) {
 			if a.Severity == severity && len(rows) < maxRows {
+				text := strings.TrimPrefix(c.ruleOf(a)+": ", ": ") + c.Term.LocalTimes(a.Text)
 				rows = append(rows, []term.Cell{{Text: a.ID.String()}, {Text: string(severity), Tone: tones[severity]},
-					c.TimeCell(a.At, ""), {Text: cmp.Or(string(a.Host), string(a.Person), "-")}, {Text: string(a.Rule) + ": " + a.Text}})
+					c.TimeCell(a.At, ""), {Text: cmp.Or(string(a.Host), string(a.Person), "-")}, {Text: text}})
 			}
 		}
 	}
@@ -117,7 +118,8 @@ func (c connection) printMostUrgent(alerts []alert.Alert) {
 
 func (c connection) printInFull(alerts []alert.Alert) {
 	for _, a := range alerts {
-		c.Term.Result("%s  %s  %s  %s", a.ID, c.Instant(a.At), term.Cell{Text: string(a.Severity), Tone: tones[a.Severity]}, a.Rule)
+		c.Term.Result("%s  %s  %s  %s", a.ID, c.Instant(a.At), term.Cell{Text: string(a.Severity), Tone: tones[a.Severity]},
+			c.ruleOf(a))
 		c.Term.Result("  %s", a.Text)
 		switch by := a.ClosedBy; {
 		case by.Revision != 0:
@@ -132,6 +134,15 @@ func (c connection) printInFull(alerts []alert.Alert) {
 			c.Term.Result("  next: %s", c.InProfile(NextStep(c.Connection, a)))
 		}
 	}
+}
+
+// ruleOf returns the name of an alert's rule. A terminal shows "residue" only with --verbose, because the alert's text
+// says the same in plain words.
+func (c connection) ruleOf(a alert.Alert) string {
+	if a.Rule == policy.Residue && c.Term.ShortResults() {
+		return ""
+	}
+	return string(a.Rule)
 }
 
 // NextStep returns the command to run to investigate an alert. `pim-ssh show` finds a request only until an hour after

@@ -29,7 +29,7 @@ func Filters(since, until, person, host, role string) SelectionFlags {
 
 // Add adds the flags to a command.
 func (f *SelectionFlags) Add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` onwards: 2026-12-01, today (both UTC) or 7d")
+	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` onwards: 2026-12-01, today, monday (all UTC) or 7d")
 	cmd.Flags().StringVar(&f.until, "until", "", "only before this `TIME`")
 	cmd.Flags().StringVar(&f.person, "user", "", "only activity by or about this `USER`")
 	cmd.Flags().StringVar(&f.host, "host", "", "only activity on this `HOST`")
@@ -114,7 +114,8 @@ func formatOfOut(cmd *cobra.Command, chosen string, formats ...string) string {
 }
 
 func parsePast(text string, now statement.Time) (statement.Time, error) {
-	switch midnight := now - now%statement.Time(statement.Day); text {
+	midnight := now - now%statement.Time(statement.Day)
+	switch text {
 	case "":
 		return 0, nil
 	case "today":
@@ -123,6 +124,12 @@ func parsePast(text string, now statement.Time) (statement.Time, error) {
 		return midnight.Add(-statement.Day), nil
 	}
 
+	for days := range statement.Seconds(7) {
+		day := midnight.Add(-days * statement.Day)
+		if cli.IsWeekday(text, day.Std().UTC()) {
+			return day, nil
+		}
+	}
 	for _, layout := range []string{time.RFC3339, time.DateOnly, "2006-01"} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return max(1, statement.TimeOf(t)), nil
@@ -131,5 +138,5 @@ func parsePast(text string, now statement.Time) (statement.Time, error) {
 	if ago, err := cli.ParseDuration(text); err == nil {
 		return max(1, now.Add(-ago)), nil
 	}
-	return 0, cli.Usage("use a time such as 2026-12-01, 2026-12-01T08:00:00Z, yesterday or 7d", "%q is not a valid time", text)
+	return 0, cli.Usage("use a time such as 2026-12-01, 2026-12-01T08:00:00Z, yesterday, monday or 7d", "%q is not a valid time", text)
 }

@@ -85,7 +85,7 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 		{Text: cmp.Or(cli.List(a.Approvers), "nobody")},
 		{Text: text.Shorten(a.Ticket, widestCell)},
 		{Text: text.Shorten(cmp.Or(a.Reason, a.Drill), widestCell)},
-		endingCell(a),
+		endingCell(env, a),
 		{Text: done},
 	}
 
@@ -95,11 +95,10 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 	return row
 }
 
-func endingCell(a *summary.Access) term.Cell {
+func endingCell(env *cli.Env, a *summary.Access) term.Cell {
 	cell := term.Cell{Text: text.Shorten(a.Ending(), 2*widestCell), Tone: term.Faint}
+	cell.OnTerminal = env.Term.LocalTimes(cli.PlainState(cell.Text))
 	switch a.State {
-	case string(broker.PhaseLapsed):
-		cell.OnTerminal = "expired" + strings.TrimPrefix(cell.Text, a.State)
 	case string(broker.PhaseRevoked):
 		cell.Tone = term.Danger
 	case string(broker.PhaseActive), string(broker.PhaseWaiting):

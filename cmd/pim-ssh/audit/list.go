@@ -11,7 +11,6 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -192,7 +191,11 @@ func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error
 // that user is the actor. The time appears only for a host's report, and says when the reported action happened. The
 // note comes last, because scripts rely on the position of the text before it.
 func whatOf(env *cli.Env, row summary.Event) string {
-	what := shownWhat(env, row.Kind, row.What) + row.ByPasskey()
+	what := row.What
+	if env.Term.Columns() > 0 { // scripts may match the released text
+		what = env.Term.LocalTimes(cli.PlainState(summary.ShownWhat(row)))
+	}
+	what += row.ByPasskey()
 	notes := cli.NonEmpty(cli.List(row.About()))
 	if row.Why != "" {
 		what += ": " + row.Why
@@ -204,15 +207,6 @@ func whatOf(env *cli.Env, row summary.Event) string {
 		return what
 	}
 	return what + " [" + strings.Join(notes, " ") + "]"
-}
-
-// shownWhat replaces "lapsed" with "expired" on a terminal. Piped output keeps the old word, because scripts may match
-// it.
-func shownWhat(env *cli.Env, kind broker.EventKind, what string) string {
-	if kind == "GrantLapsed" && env.Term.Columns() > 0 {
-		return "expired"
-	}
-	return what
 }
 
 // sessionOf returns a suffix such as " (s-3, sshd)" for a host's report about a session. The first part is the

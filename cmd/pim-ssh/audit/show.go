@@ -142,7 +142,7 @@ func printHistory(env *cli.Env, history historyJSON) error {
 			tone = term.Danger
 		}
 
-		e.What = shownWhat(env, e.Kind, e.What)
+		e.What = env.State(e.What)
 		card.Fields = append(card.Fields,
 			term.NewField("event "+e.ID, when, e.sentence()),
 			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer, Tone: tone})

@@ -3,6 +3,7 @@ package cli
 import (
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +21,23 @@ func TestTimesAreLocalOnATerminalAndUTCInAPipe(t *testing.T) {
 		got := []string{env.Until(at.Add(57*60 + 20)), env.Time(at.Add(-5)), env.Instant(at.Add(7200)), env.Time(0)}
 		if !slices.Equal(got, want) {
 			t.Errorf("%d columns: got %q, want %q", columns, got, want)
+		}
+	}
+}
+
+func TestAMessageOnATerminalHasLocalTimesExceptInTextToType(t *testing.T) {
+	const at = "2027-01-04T22:57:20Z"
+	now := time.Date(2027, 1, 4, 23, 0, 0, 0, time.FixedZone("CET", 3600))
+	for before, want := range map[string]string{"until ": "23:57 CET", "  try: write ": at, "run it with --since ": at,
+		`invalid: "x`: at, "/bin/date -d ": at, "│ since ": at} {
+		for columns, want := range map[int]string{80: want, 0: at} {
+			var screen strings.Builder
+			env := &Env{Now: func() time.Time { return now }, Term: term.New(io.Discard, &screen, term.Options{MessageColumns: columns})}
+			env.Term.LocalTimes = env.localTimes
+			env.Term.Warn("%s", before+at)
+			if screen.String() != before+want+"\n" {
+				t.Errorf("%d columns: got %q, want %q", columns, &screen, before+want)
+			}
 		}
 	}
 }

@@ -42,16 +42,19 @@ func ParseTime(text string, now time.Time) (statement.Time, error) {
 	}
 
 	space := strings.LastIndex(text, " ")
-	weekday := strings.ToLower(text[:max(space, 0)])
 	clock, err := time.Parse("15:04", text[space+1:])
 	for days := 0; days <= 7 && err == nil; days++ {
 		at := time.Date(now.Year(), now.Month(), now.Day()+days, clock.Hour(), clock.Minute(), 0, 0, now.Location())
-		name := strings.ToLower(at.Weekday().String())
-		if at.After(now) && (space < 0 || weekday == name || weekday == name[:3]) {
+		if at.After(now) && (space < 0 || IsWeekday(text[:space], at)) {
 			return statement.TimeOf(at), nil
 		}
 	}
 	return 0, Usage("write it like 22:00 or 'sat 22:00' (local), +2h, or 2027-01-02T22:00:00Z", "%q is not a time", text)
+}
+
+// IsWeekday reports whether name, such as "tue" or "Tuesday", is the weekday of t.
+func IsWeekday(name string, t time.Time) bool {
+	return strings.EqualFold(name, t.Format("Monday")) || strings.EqualFold(name, t.Format("Mon"))
 }
 
 // LastContact says when a host last reached a broker.
@@ -113,6 +116,10 @@ func (e *Env) Instant(t statement.Time) string {
 	if e.Term.Columns() == 0 {
 		return t.String()
 	}
+	return e.localInstant(t)
+}
+
+func (e *Env) localInstant(t statement.Time) string {
 	now := e.Now()
 	local := t.Std().In(now.Location())
 	if local.Format(time.DateOnly) == now.Format(time.DateOnly) {
@@ -121,16 +128,16 @@ func (e *Env) Instant(t statement.Time) string {
 	return local.Format("2006-01-02 15:04 MST")
 }
 
-// utcInstant matches an RFC 3339 time in UTC. The first alternative consumes the rest of the line after a slash. That
-// keeps localTimes from rewriting a time in the arguments of a command such as /usr/bin/date.
-var utcInstant = text.LazyRegexp(`/.*|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
+// utcInstant matches an RFC 3339 time in UTC. The first alternative consumes the rest of a line where a command, a flag,
+// a hint or quoted text begins. That keeps localTimes from rewriting a time that somebody typed or will type.
+var utcInstant = text.LazyRegexp(`(/|--\w|try: |["│]).*|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 
-// localTimes reformats the UTC times in a message with Instant. It is for messages from code that does not know the
-// user's time zone.
+// localTimes reformats the UTC times in a message as local time. It is for messages from code that does not know
+// the user's time zone.
 func (e *Env) localTimes(sentence string) string {
 	return utcInstant().ReplaceAllStringFunc(sentence, func(written string) string {
 		if t, err := statement.ParseTime(written); err == nil {
-			return e.Instant(t)
+			return e.localInstant(t)
 		}
 		return written
 	})

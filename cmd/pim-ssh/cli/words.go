@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -13,6 +14,25 @@ import (
 
 // Unverified is the suffix for information that only the brokers report, and that the client cannot verify.
 const Unverified = " (unverified)"
+
+// PlainState rewords the state of a grant at the start of a text: "returned" becomes "cancelled", like the command, and
+// "lapsed" becomes "expired".
+func PlainState(text string) string {
+	for state, plain := range map[string]string{"returned": "cancelled", "lapsed": "expired"} {
+		if rest, found := strings.CutPrefix(text, state); found {
+			return plain + rest
+		}
+	}
+	return text
+}
+
+// State applies PlainState on a terminal. Piped output keeps the released words, because scripts match them.
+func (e *Env) State(text string) string {
+	if e.Term.Columns() == 0 {
+		return text
+	}
+	return PlainState(text)
+}
 
 // ShortID abbreviates an ID for messages. Commands accept an unambiguous prefix of an ID.
 func ShortID[T ~string](id T) string {

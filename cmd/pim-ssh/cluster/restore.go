@@ -267,7 +267,7 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		ends = append(ends[:most], fmt.Sprintf("and %d more", len(ends)-most))
 	}
 
-	card := term.Card{Title: fmt.Sprintf("restore, epoch %d", body.Epoch), Fields: []term.Field{
+	card := term.Card{Title: fmt.Sprintf("restore %d", body.Epoch), Fields: []term.Field{
 		term.NewField("events", fmt.Sprintf("%d, root %s", body.Size, body.Root)),
 		{Label: "archived", Lines: r.archived()},
 		term.NewField("newest", r.Time(r.auditLog.Last)),

@@ -82,7 +82,7 @@ func printCluster(env *cli.Env, shown api.Cluster) error {
 	}
 	env.Term.Info("%d events, rules version %d (reported by %s)", shown.Events, shown.Rules, shown.AnsweredBy)
 	if shown.Epoch > 0 {
-		env.Term.Info("epoch %d: the brokers were restored from a backup", shown.Epoch)
+		env.Term.Info("the brokers were restored from a backup (restore %d)", shown.Epoch)
 	}
 	return nil
 }

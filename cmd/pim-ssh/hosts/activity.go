@@ -3,6 +3,7 @@ package hosts
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker/audit/reader"
@@ -19,6 +20,7 @@ type Activity struct {
 	What    statement.ReportWhat `json:"what"`
 	Account statement.Account    `json:"account,omitzero"`
 	Detail  []string             `json:"detail,omitempty"` // the command, why it was refused, or what was left behind
+	Shown   []string             `json:"-"`                // Detail, reworded for people
 	// Cleared is set if the host found changes, such as a new account, but has ruled out this grant as their cause.
 	Cleared bool `json:"-"`
 }
@@ -40,15 +42,18 @@ func ReadActivity(ctx context.Context, c *cli.Connection, reports *reader.GrantR
 func ActivityIn(activity reader.Activity) (all []Activity) {
 	for _, r := range activity.Reports {
 		found := r.LeftBehind()
+		shown := r.Items
 		if r.What == statement.ResidueFound {
 			r.Items = found.Items()
+			shown = summary.Neutral(found).Items()
 		}
 		if r.What == statement.ReportsSummed {
 			r.Why = summary.SumText(r)
 		}
 		if isActivity(r) {
-			all = append(all, Activity{r.At, r.Host, r.What, r.Account,
-				append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...), found.Cleared != ""})
+			first := cli.NonEmpty(cmp.Or(r.Command, r.Why))
+			all = append(all, Activity{r.At, r.Host, r.What, r.Account, slices.Concat(first, r.Items),
+				slices.Concat(first, shown), found.Cleared != ""})
 		}
 	}
 	return all
@@ -76,7 +81,7 @@ func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 			heading.Weight = term.Decisive
 			heading.Tone = term.Waiting
 		}
-		fields = append(fields, heading, term.Field{Weight: heading.Weight, Lines: a.Detail, Quoted: true})
+		fields = append(fields, heading, term.Field{Weight: heading.Weight, Lines: a.Shown, Quoted: true})
 	}
 
 	if len(fields) > 0 {

@@ -259,7 +259,7 @@ func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How
 	case timeout > 0:
 		return unconfirmedError(how, id, timeout, n)
 	default:
-		c.Term.Warn("%s", asCancelled(n.Warning))
+		c.Term.Warn("%s", n.Warning)
 		if !c.JSON() {
 			c.Term.Info("to check again later: pim-ssh show %s", cli.ShortID(id))
 		}
@@ -281,7 +281,7 @@ func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How,
 	if how != statement.Withdraw && broker.KindOf(refusal) == broker.Conflict {
 		watcher := endWatcher{id: stem.Grant()}
 		if n := watcher.await(ctx, c, hostsTimeout, true); n.Warning != "" {
-			c.Term.Warn("%s", asCancelled(n.Warning))
+			c.Term.Warn("%s", n.Warning)
 		}
 	}
 

@@ -370,8 +370,8 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 
 	switch state := r.State(now); {
 	case r.Grant != nil:
-		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), c.Instant(r.Grant.From),
-			c.Time(r.Grant.Until))}
+		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), c.State(string(r.Grant.Phase(now))),
+			c.Instant(r.Grant.From), c.Time(r.Grant.Until))}
 		e.Problems = append(whyEnded(c, r), whyUnusable(ctx, c, r)...)
 		e.Next = nextForGrant(ctx, c, r, now)
 		// Report hosts that are no longer enrolled, unless the request selects hosts by label. For such a request, the

@@ -26,7 +26,7 @@ func PipelineCommand(env *cli.Env) *cobra.Command {
 			"workload identities (machines), and waits for the grant. After that, plain ssh works, and later\n" +
 			"commands in the job use the same identity. The output is the same as for pim-ssh request.\n\n" +
 			"With a COMMAND, this runs it, returns the grant, and exits with the command's exit code. If the job\n" +
-			"is cancelled or the wait times out, the request is withdrawn or the grant returned.\n\n" +
+			"is cancelled or the wait times out, the request or the grant is cancelled too.\n\n" +
 			"On GitHub Actions and Forgejo, the token is fetched automatically. On other systems, use\n" +
 			"--token-command to print a token whose audience is $PIM_SSH_AUDIENCE.",
 		Example:           "  pim-ssh access pipeline web-deploy@tier=web --chain deploy/chain --for 15m --why \"release 7\"",

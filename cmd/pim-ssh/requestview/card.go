@@ -25,7 +25,7 @@ func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 func CardWithReason(ctx context.Context, c *cli.Connection, r client.Request, whyRevoked string) term.Card {
 	summary := Summarise(c, r)
 	r, _ = asDescribed(c, r)
-	fields := slices.Concat(summary.fields(stateLine(c, r)), []term.Field{
+	fields := slices.Concat(summary.fields(StateText(c, r)), []term.Field{
 		{Label: "who", Weight: term.Background, Minor: r.SignedIn == nil, Lines: []string{whoText(r)}},
 	}, askerFields(c, r), accessFields(ctx, c, r, term.Background), []term.Field{
 		{Label: "requested", Weight: term.Background, InSummary: true, Lines: []string{c.Time(r.Created)}},
@@ -82,24 +82,16 @@ func accessFields(ctx context.Context, c *cli.Connection, r client.Request, reco
 
 // StateText returns the state of a request, such as "pending". If the request has a grant that is not active, it says
 // that too, as in "approved, now revoked".
-func StateText(r client.Request, now statement.Time) string {
+func StateText(c *cli.Connection, r client.Request) string {
+	now := c.Clock()
 	switch state := string(r.State(now)); {
 	case r.Grant == nil || r.Grant.Phase(now) == broker.PhaseActive:
 		return state
 	case r.Grant.Phase(now) == broker.PhaseWaiting:
 		return state + ", not started yet"
 	default:
-		return state + ", now " + string(r.Grant.Phase(now))
+		return state + ", now " + c.State(string(r.Grant.Phase(now)))
 	}
-}
-
-// stateLine is like StateText, but says "expired" instead of "lapsed" on a terminal. Piped output keeps "lapsed",
-// because scripts depend on it.
-func stateLine(c *cli.Connection, r client.Request) string {
-	if c.Term.Columns() > 0 && r.Grant != nil && r.Grant.Phase(c.Clock()) == broker.PhaseLapsed {
-		return string(r.State(c.Clock())) + ", now expired"
-	}
-	return StateText(r, c.Clock())
 }
 
 // expiresText says when the request expires if nobody answers it. It returns nil once there is a grant, because readers
@@ -207,7 +199,7 @@ func outcomeFields(c *cli.Connection, r client.Request, whyRevoked string) []ter
 	switch now := c.Clock(); {
 	case r.Grant != nil:
 		return []term.Field{
-			{Label: "grant", Minor: true, Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
+			{Label: "grant", Minor: true, Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, c.State(string(r.Grant.Phase(now))))}},
 			{Label: "window", Lines: append([]string{windowText(c, *r.Grant)}, cutShortText(c, r)...)},
 			{Label: "ended", Unverified: true, Lines: EndedText(c, r)},
 			{Lines: cli.NonEmpty(whyRevoked), Quoted: true},
@@ -260,7 +252,7 @@ func EndedText(c *cli.Connection, r client.Request) []string {
 	if e == nil {
 		return nil
 	}
-	how := map[broker.EndedHow]string{broker.EndedByReturn: "returned", broker.EndedByRevoke: "revoked"}[e.How]
+	how := map[broker.EndedHow]string{broker.EndedByReturn: c.State("returned"), broker.EndedByRevoke: "revoked"}[e.How]
 	switch {
 	case how == "":
 		return []string{fmt.Sprintf("by %s at %s", e.How, c.Instant(e.At))}

@@ -26,7 +26,7 @@ import (
 // UnconfirmedText describes an early end that some hosts have not confirmed, such as "revoked, not yet confirmed by
 // db1; sessions there may run until 01:59".
 func UnconfirmedText(c *cli.Connection, end api.EarlyEnd) string {
-	how := string(end.Phase)
+	how := c.State(string(end.Phase))
 	if end.Phase == broker.PhaseLapsed {
 		how = "shortened by the policy"
 	}

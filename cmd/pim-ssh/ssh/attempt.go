@@ -189,7 +189,7 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 	case news.Restored:
 		a.warn("%s has ended: the brokers were restored from a backup, which ends all earlier grants", id)
 	case news.Phase == broker.PhaseRevoked, news.Phase == broker.PhaseReturned:
-		a.warn("%s was %s; for details, run: pim-ssh show %[1]s", id, news.Phase)
+		a.warn("%s was %s; for details, run: pim-ssh show %[1]s", id, cli.PlainState(string(news.Phase)))
 	// The brokers say that the grant has expired. Keep the certificate anyway, because the host goes by its own clock
 	// and may still accept it.
 	case news.Phase == broker.PhaseLapsed:

@@ -58,7 +58,7 @@ func (t *Terminal) Card(c Card) {
 	if t.ShortResults() {
 		c = c.above(Detail)
 	}
-	t.print(t.out, t.local(c).text(t.opt.Columns, t.opt.ColourResults))
+	t.print(t.out, t.local(c, t.opt.Columns).text(t.opt.Columns, t.opt.ColourResults))
 }
 
 // StderrCard writes a card to stderr, even with --quiet, because the user needs it for a decision.
@@ -72,15 +72,15 @@ func (t *Terminal) promptText(c Card) string {
 	c.Fields = slices.SortedStableFunc(slices.Values(c.Fields), func(a, b Field) int {
 		return int(max(a.Weight, 0) - max(b.Weight, 0))
 	})
-	return t.local(c).text(t.opt.MessageColumns, t.opt.Colour)
+	return t.local(c, t.opt.MessageColumns).text(t.opt.MessageColumns, t.opt.Colour)
 }
 
-func (t *Terminal) local(c Card) Card {
+func (t *Terminal) local(c Card, columns int) Card {
 	local := Card{Title: c.Title}
 	for _, f := range c.Fields {
 		f.Lines = slices.Clone(f.Lines)
 		for i, line := range f.Lines {
-			if !f.Quoted && !f.Verbatim {
+			if columns > 0 && !f.Quoted && !f.Verbatim {
 				f.Lines[i] = t.LocalTimes(line)
 			}
 		}

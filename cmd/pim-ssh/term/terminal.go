@@ -31,8 +31,8 @@ type Options struct {
 type Terminal struct {
 	// Rewrite is applied to what Info and Warn print. Results stay exactly as they are.
 	Rewrite func(string) string
-	// LocalTimes converts the timestamps in a line of a card to local time. It is not applied to text that a user
-	// wrote, or to commands.
+	// LocalTimes converts the timestamps in a line to local time. It is applied to the messages and cards that go to a
+	// terminal, but not to a card's commands or to its text that a user wrote.
 	LocalTimes func(string) string
 
 	out, messages io.Writer
@@ -93,7 +93,11 @@ func (t *Terminal) Detail(format string, args ...any) {
 
 // Warn writes a message to stderr, even with --quiet.
 func (t *Terminal) Warn(format string, args ...any) {
-	t.print(t.messages, wrapMessage(format, t.Rewrite(t.line(t.opt.Colour, format, args)), t.opt.WrapMessages))
+	line := t.Rewrite(t.line(t.opt.Colour, format, args))
+	if t.opt.MessageColumns > 0 { // stdout may be something else, as it is when ssh runs us
+		line = t.LocalTimes(line)
+	}
+	t.print(t.messages, wrapMessage(format, line, t.opt.WrapMessages))
 }
 
 // Bytes writes text to stdout for another program to read, such as known_hosts lines, a certificate or YAML. It keeps

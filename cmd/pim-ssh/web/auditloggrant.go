@@ -157,7 +157,7 @@ func (p *recordedGrantPage) facts(approvals []term.Field) []term.Field {
 		term.NewField("window", window),
 		{Label: "ticket", Lines: cli.NonEmpty(p.Ticket), Quoted: true},
 	}, approvals, []term.Field{
-		term.NewField("state", ended.Ending()),
+		term.NewField("state", cli.PlainState(ended.Ending())),
 		{Lines: cli.NonEmpty(p.EndedWhy), Quoted: true},
 		{Label: "reviewed", Lines: cli.NonEmpty(string(p.ReviewedBy))},
 		{Lines: cli.NonEmpty(p.Review), Quoted: true},

@@ -175,7 +175,7 @@ func end(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.
 	r = requests.ReadRelated(ctx, c, r.Dossier.Stem()).Current(r, c.Clock())
 	if how == "" || how != requests.HowToEnd(c, r) {
 		return link{}, broker.Refusef(broker.Conflict, "", "you cannot %.10s %s: it is %s", how, r.ID(),
-			requestview.StateText(r, c.Clock()))
+			requestview.StateText(c, r))
 	}
 	return next, requests.End(ctx, c, r, how, why, withReason(consent, why))
 }

@@ -8,7 +8,6 @@ import (
 
 	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // otherKeys summarises the faults that mean only that the user supplied the wrong decryption key.
@@ -35,12 +34,12 @@ func (o *otherKeys) add(r accesscheck.Remark, identities []age.Identity) bool {
 	return true
 }
 
-// sentence says how many of the chunks could not be decrypted, and which keys they were encrypted to.
+// sentence says whether some or all chunks could not be decrypted, and which keys they were encrypted to.
 func (o *otherKeys) sentence(all uint64) string {
-	opens := fmt.Sprintf("cannot decrypt %d", o.pieces)
+	some := "some"
 	if o.pieces == all {
-		opens = "cannot decrypt any"
+		some = "any"
 	}
-	return fmt.Sprintf("your keys %s of %s: the recipients at that time were %s", opens, cli.Count(int(all), "chunk"),
+	return fmt.Sprintf("your keys cannot decrypt %s of what was recorded: the recipients at that time were %s", some,
 		summary.Some(o.recipients, ", "))
 }

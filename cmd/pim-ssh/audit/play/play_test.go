@@ -91,7 +91,7 @@ func TestAPieceThatARecipientCannotOpenIsNoWrongKey(t *testing.T) {
 	if o.add(locked, []age.Identity{other, listed}) || o.add(accesscheck.Remark{Kind: accesscheck.Unreadable}, []age.Identity{other}) {
 		t.Error("a host's fault counts as a wrong key")
 	}
-	if !o.add(locked, []age.Identity{other}) || !strings.HasPrefix(o.sentence(5), "your keys cannot decrypt 2 of 5 chunks") {
+	if !o.add(locked, []age.Identity{other}) || !strings.HasPrefix(o.sentence(5), "your keys cannot decrypt some of what was recorded") {
 		t.Error(o.sentence(5))
 	}
 }

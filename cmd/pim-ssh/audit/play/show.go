@@ -372,7 +372,7 @@ const soundWord = "verified:"
 func (s *Show) judge() Verdict {
 	id := s.options.question.ID
 	v := Verdict{State: audit.ShownState(s.Verdict), Remarks: s.repeated, Omitted: s.omitted, Notes: s.workLeft}
-	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "chunk"))
+	counted := cli.Count(s.Recordings, "recording")
 	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
 		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy did not require recording for %d of the grants and "+
 			"break-glass sessions: %s",
@@ -408,7 +408,7 @@ func (s *Show) judge() Verdict {
 	case s.State == running:
 		v.Text = "incomplete: not finished, and something may be missing: " + counted
 	case s.State == expired:
-		v.Text = "incomplete: some chunks have expired; the rest is verified: " + counted
+		v.Text = "incomplete: some parts have expired; the rest is verified: " + counted
 	case v.State != verdict.Verified:
 		v.Text = "incomplete: sessions may be missing; what is here is verified: " + counted
 	case s.Recordings == 0:

@@ -114,15 +114,14 @@ func describeChanges(found statement.Residue) (lines []string) {
 		if isUnchecked(f) || isPartOfAccount(f, found.Findings) {
 			continue
 		}
-		parts := strings.SplitN(f.Text, ": ", 3) // the text has the form "CHANGE: SUBJECT: DETAIL"; see statement.ParseFinding
+		parts := strings.SplitN(summary.NeutralText(f), ": ", 3) // the text has the form "CHANGE: SUBJECT: DETAIL"; see statement.ParseFinding
 		if f.Change == "" || len(parts) < 3 {
 			lines = append(lines, f.Text)
 			continue
 		}
 		subject := strings.Replace(parts[1], "/etc/passwd:", "account ", 1)
-		verb := strings.Replace(parts[0], string(statement.ChangePlanted), "added", 1)
 		detail, _, _ := strings.Cut(parts[2], " (by ") // drop the "(by …)" note, which differs between grants
-		lines = append(lines, fmt.Sprintf("%s %s (%s)", subject, verb, strings.TrimPrefix(detail, "account, ")))
+		lines = append(lines, fmt.Sprintf("%s %s (%s)", subject, parts[0], strings.TrimPrefix(detail, "account, ")))
 	}
 	if found.More > 0 {
 		lines = append(lines, cli.Count(found.More, "further change")+" that the host did not list")

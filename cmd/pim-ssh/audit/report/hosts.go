@@ -131,7 +131,7 @@ func (p *page) addHosts() {
 		p.countObserved(h, cmp.Or(h.Left, p.end()))
 		f.add(h)
 		for _, privilege := range h.privileges {
-			privileges[privilege]++
+			privileges[hostprivileges.Readable(privilege)]++
 			if hostprivileges.ParseItem(privilege).Kind == hostprivileges.KindUnknown {
 				f.PartlyScanned = appendNew(f.PartlyScanned, name)
 			}

@@ -52,6 +52,9 @@ func maxReportAge(doc *policy.Document) statement.Seconds {
 // grants, which do have an effect.
 func parsePrivilege(item string, mode statement.Mode) privilege {
 	read := hostprivileges.ParseItem(item)
+	if read.Void && read.Kind == hostprivileges.KindPassword {
+		read.Used = time.Time{} // older hosts report the account's last login, which a grant may have allowed
+	}
 	return privilege{Kind: read.Kind, Subject: read.Subject, Detail: read.MarkedDetail(), Since: dayOf(read.Since),
 		Seen: read.Seen, Used: dayOf(read.Used), BreakGlass: read.BreakGlass, read: read,
 		Void: read.Void && mode == statement.Enforcing && (read.Kind != hostprivileges.KindSudoRule || !read.MayBeIn("/run/pim-ssh"))}
@@ -145,13 +148,17 @@ func (p privilege) counts() bool { return !p.Void && !p.BreakGlass }
 
 // print prints three tables: usable privileges, those that pim-ssh has disabled, and break-glass access.
 func (s reported) print(c *cli.Connection) {
+	disabled := "DISABLED"
+	if c.Term.Columns() == 0 {
+		disabled = "VOID" // scripts match this header
+	}
 	for _, part := range []struct {
 		title   string
 		tone    term.Tone
 		include func(privilege) bool
 	}{
 		{"WITHOUT A GRANT", term.Danger, privilege.counts},
-		{"VOID", term.Faint, func(p privilege) bool { return p.Void && !p.BreakGlass }},
+		{disabled, term.Faint, func(p privilege) bool { return p.Void && !p.BreakGlass }},
 		{"BREAK-GLASS", term.Normal, func(p privilege) bool { return p.BreakGlass }},
 	} {
 		var rows [][]term.Cell
@@ -164,7 +171,7 @@ func (s reported) print(c *cli.Connection) {
 				since = "≤ " + since
 			}
 			row := []term.Cell{{Text: string(p.Host)}, {Text: string(p.Kind), Tone: part.tone}}
-			rows = append(rows, append(row, term.Cells(p.Subject, p.read.Detail, since, p.Used, p.Instead)...))
+			rows = append(rows, append(row, term.Cells(p.Subject, hostprivileges.Readable(p.read.Detail), since, p.Used, p.Instead)...))
 		}
 		if len(rows) > 0 {
 			c.Term.PrintTable(term.Table{Header: []string{"HOST", part.title, "WHO", "HOW", "SINCE", "USED", "INSTEAD"},
@@ -172,7 +179,7 @@ func (s reported) print(c *cli.Connection) {
 		}
 	}
 	if slices.ContainsFunc(s.privileges, func(p privilege) bool { return p.Void }) {
-		c.Term.Info("VOID: still configured on the host, but without effect while it enforces")
+		c.Term.Info("%s: still configured on the host, but without effect while it enforces", disabled)
 	}
 }
 

@@ -123,12 +123,7 @@ func word(s string) string { return strings.ReplaceAll(text.Shorten(s, longest),
 
 func where(g client.EarlierGrant) string { return word(summary.Some(g.Where, ", ")) }
 
-func stateOf(g client.EarlierGrant) string {
-	if g.State == broker.PhaseLapsed {
-		return "expired"
-	}
-	return word(string(g.State))
-}
+func stateOf(g client.EarlierGrant) string { return word(cli.PlainState(string(g.State))) }
 
 func ending(g client.EarlierGrant) string {
 	s := stateOf(g)
