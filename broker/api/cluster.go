@@ -61,6 +61,8 @@ type Cluster struct {
 	// Forked is the number of a policy revision that was signed in two different versions. It is set for as long as
 	// that fork stops the brokers from granting access.
 	Forked uint64 `json:"forked,omitzero" since:"9"`
+	// RestoredAt is when an operator signed the latest restore from a backup.
+	RestoredAt statement.Time `json:"restored_at,omitzero" since:"10"`
 }
 
 // BrokerView is one broker as the answering broker sees it. The fields after Reachable are self-reported and

@@ -40,6 +40,15 @@ func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func
 	}
 }
 
+// FindFork returns a fork between chain and the policy history at the brokers' addresses, or nil. It accepts any TLS
+// key, because the other branch may list other keys. Anybody could have answered, so use the result only to warn.
+func (c *Client) FindFork(ctx context.Context, chain policy.Chain) *policy.Fork {
+	unpinned := c.unpinned()
+	defer unpinned.Close()
+	shown, _ := unpinned.Policies(ctx, chain.BeforeRecent()) // no answer shows no fork
+	return chain.FindFork(shown.Policies)
+}
+
 // UnverifiedPoliciesAt is like Client.UnverifiedPolicies, for a caller that has no policy yet and knows only one broker
 // address. The proxy argument works like Config.Proxy. The revisions may be returned as deltas; see
 // Client.PackedPolicies.

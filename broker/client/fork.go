@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -23,6 +24,27 @@ func (c *Client) keepFork(fork *policy.Fork) error {
 		return err
 	}
 	return c.write(forkFile, evidence)
+}
+
+// forkHint says how a computer leaves its branch. The client never switches by itself, because a thief may have signed
+// either branch.
+func (c *Client) forkHint() string {
+	return "show this to the stewards; if they keep the other branch, run: rm -f " + filepath.Join(c.config.Dir, chainFile) +
+		" " + filepath.Join(c.config.Dir, forkFile) + ", then pim-ssh login CHAINFILE --no-sso with their signed policy file"
+}
+
+func (c *Client) warnOfFork(fork *policy.Fork) {
+	c.config.Warn("policy revision %d: %v; %s", fork.Revision, fork, c.forkHint())
+}
+
+// warnIfForked warns and returns true if the brokers are on another branch, which explains why a call has just failed.
+// That call has created the connection.
+func (c *Client) warnIfForked(ctx context.Context) bool {
+	fork := c.unsignedReads.FindFork(ctx, c.chain)
+	if fork != nil {
+		c.warnOfFork(fork)
+	}
+	return fork != nil
 }
 
 // isForked reports whether the newest revision is disputed. An unreadable forkFile is treated as a fork.
@@ -64,9 +86,7 @@ func (c *Client) checkNotDisputed(body statement.Body) error {
 	if !c.isForked() {
 		return nil
 	}
-	return broker.Refusef(broker.Denied,
-		"show the file to the stewards; if they continue from the other revision, delete it and the file named chain "+
-			"in the same directory, and join again",
+	return broker.Refusef(broker.Denied, c.forkHint(),
 		"the policy forked at revision %d: this program will not sign anything that gives access until the stewards "+
 			"publish the next revision; the evidence is in %s",
 		c.chain.Ref().Revision, filepath.Join(c.config.Dir, forkFile))

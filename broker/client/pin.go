@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -85,9 +86,14 @@ func (c *Client) followBrokers(ctx context.Context) error {
 		if err := c.pinMoved(before); err != nil {
 			c.config.Warn("cannot save the new policy revision: %v", err)
 		}
+		if api.IsWrongBroker(err) || (err != nil && len(shown.Policies) > 0) {
+			c.warnIfForked(ctx)
+		}
 		if err != nil {
 			return err
 		}
+
+		c.confirmOrSendBack(ctx, shown)
 		if len(shown.Policies) < 2 && shown.Announced == nil {
 			c.announced = nil // no revision is waiting at the brokers any more, perhaps because they were restored
 		}
@@ -153,11 +159,10 @@ func (c *Client) advance(proofs []statement.Proof, from origin) error {
 		case errors.Is(err, errDelayed):
 			return nil
 		case errors.As(err, &fork) && from == fromBrokers:
-			c.config.Warn("%s; tell the stewards", err)
+			c.warnOfFork(fork)
 			return c.keepFork(fork)
 		case errors.As(err, &fork):
-			return errors.Join(c.keepFork(fork), broker.Refusef(broker.Denied, "stop, and show this to the stewards",
-				"%w", err))
+			return errors.Join(c.keepFork(fork), broker.Refusef(broker.Denied, c.forkHint(), "%w", err))
 		case err != nil:
 			return c.refusal(proof, err)
 		}

@@ -19,19 +19,37 @@ func (c *Client) PublishPolicy(ctx context.Context,
 	if err != nil {
 		return newest, 0, err
 	}
-	held, err := c.publishedPart(ctx, chain)
+	filed, waiting, err := c.publishMissing(ctx, chain, proofs)
 	if err != nil {
-		return newest, 0, err
+		return newest, filed, err
+	}
+	if waiting == nil {
+		c.noteConfirmed(chain.Ref())
 	}
 
-	var waiting *Announced
+	err = c.follow(proofs, fromFile)
+	// If the revision is waiting for its delay at the brokers, Client.Announced must say so. That holds even if this
+	// client already uses the revision, because it was in the policy file with which the user joined.
+	c.announced = cmp.Or(c.announced, waiting)
+	return chain.Ref(), filed, err
+}
+
+// publishMissing submits the revisions of chain that the brokers lack, and returns how many it submitted. If the last
+// one must wait for a delay, it also describes that wait.
+func (c *Client) publishMissing(ctx context.Context, chain policy.Chain,
+	proofs []statement.Proof) (filed int, waiting *Announced, _ error) {
+	held, err := c.publishedPart(ctx, chain)
+	if err != nil {
+		return 0, nil, err
+	}
+
 	for revision := held + 1; revision <= chain.Ref().Revision; revision++ {
 		if waiting != nil {
 			who := "custodians"
 			if len(waiting.Stewards) > 0 {
 				who = "stewards"
 			}
-			return newest, filed, broker.Refusef(broker.Conflict, "apply the file again once that revision is in effect",
+			return filed, nil, broker.Refusef(broker.Conflict, "apply the file again once that revision is in effect",
 				"revision %d, which %s signed, has not taken effect yet, so the brokers cannot accept a later one",
 				waiting.Revision, who)
 		}
@@ -44,16 +62,11 @@ func (c *Client) PublishPolicy(ctx context.Context,
 			proof = proofs[i]
 		}
 		if waiting, err = c.publish(ctx, chain.Until(revision-1), proof); err != nil {
-			return newest, filed, err
+			return filed, nil, err
 		}
 		filed++
 	}
-
-	err = c.follow(proofs, fromFile)
-	// If the revision is waiting for its delay at the brokers, Client.Announced must say so. That holds even if this
-	// client already uses the revision, because it was in the policy file with which the user joined.
-	c.announced = cmp.Or(c.announced, waiting)
-	return chain.Ref(), filed, err
+	return filed, waiting, nil
 }
 
 // publish submits a signed revision to the brokers. The argument "before" is the policy history up to the previous

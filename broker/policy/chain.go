@@ -36,6 +36,17 @@ func (f *Fork) Error() string {
 // Is makes errors.Is(err, ErrFork) true.
 func (f *Fork) Is(target error) bool { return target == ErrFork }
 
+// BeforeRecent returns the revision after which to fetch the brokers' history for FindFork. A fork keeps the two sides
+// from working together, so it is noticed within a few revisions.
+func (c Chain) BeforeRecent() uint64 { return uint64(max(len(c.links)-8, 0)) }
+
+// FindFork returns the first fork between the chain and consecutive revisions from another source, or nil.
+func (c Chain) FindFork(proofs []statement.Proof) *Fork {
+	_, err := c.Extend(proofs, Chain.Advance)
+	fork, _ := errors.AsType[*Fork](err)
+	return fork
+}
+
 // Placement says whether a chain has the policy revision that a signed message refers to.
 type Placement int
 

@@ -80,7 +80,7 @@ func (s *Server) ownStatus() api.PeerStatus {
 type clusterState struct {
 	chain    policy.Chain
 	rules    int
-	epoch    uint64
+	epoch    fsm.Epoch
 	events   uint64
 	members  []fsm.Member
 	removals []fsm.RemovedDisk
@@ -88,7 +88,7 @@ type clusterState struct {
 }
 
 func clusterStateOf(state *fsm.State) clusterState {
-	return clusterState{state.Chain(), state.Rules(), state.Epoch().Number, state.Index(), state.Members(),
+	return clusterState{state.Chain(), state.Rules(), state.Epoch(), state.Index(), state.Members(),
 		state.RemovedDisks(), state.Forked()}
 }
 
@@ -110,7 +110,8 @@ func (s *Server) clusterStatus(_ http.ResponseWriter, r *http.Request) (any, err
 
 	self := s.ownStatus()
 	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
-		Epoch: all.epoch, Events: all.events, Forked: all.forked, Brokers: all.brokerViews(s.member.Seats())}
+		Epoch: all.epoch.Number, RestoredAt: all.epoch.Begun, Events: all.events, Forked: all.forked,
+		Brokers: all.brokerViews(s.member.Seats())}
 	s.askAll(r.Context(), all, self, answer.Brokers)
 	if r.URL.Query().Has("links") {
 		s.askForLinks(r.Context(), all.chain.Current(), answer)

@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -27,7 +29,8 @@ import (
 
 // followingHost is the real ledger, follower and uplink of the host h3, behind a connection that a script can cut.
 type followingHost struct {
-	ledger *ledger.Ledger
+	ledger   *ledger.Ledger
+	follower *hostfollow.Follower
 
 	mu          sync.Mutex // guards the rest
 	isCut       bool
@@ -41,6 +44,9 @@ type followingHost struct {
 //	host sync               waits until it has all that the broker has now, by a request of gwen's for the role sync
 //	[!] host honours USER   demands that a grant of the user opens it, now or later
 //	host blocks KEY.pub     waits until it has the block of a key
+//	host has NUMBER         waits until it uses that policy revision
+//	host receives REQUEST   waits until it has the grant of that request
+//	host finds REGEXP       waits until its follower has a finding that matches, with its next step
 func (s *script) followingHost(ts *testscript.TestScript, neg bool, args []string) {
 	h := &s.following
 	switch args[0] {
@@ -73,6 +79,19 @@ func (s *script) followingHost(ts *testscript.TestScript, neg bool, args []strin
 			saved, _ := os.ReadFile(ts.MkAbs("run/blocked-keys"))
 			return strings.Contains(string(saved), strings.Fields(string(publicKeyIn(ts, args[1])))[1])
 		}))
+	case "has":
+		ts.Check(waitFor(func() bool { return fmt.Sprint(h.ledger.Chain().Ref().Revision) == args[1] }))
+	case "receives":
+		ts.Check(waitFor(func() bool { return slices.Contains(h.ledger.Stems(), broker.RequestID(args[1]).Stem()) }))
+	case "finds":
+		want := regexp.MustCompile(args[1])
+		var found string
+		if waitFor(func() bool {
+			found = fmt.Sprint(h.follower.Findings(), h.ledger.Snapshot().Stopped)
+			return want.MatchString(found)
+		}) != nil {
+			ts.Fatalf("h3 finds: %s", found)
+		}
 	default:
 		ts.Fatalf("unknown: host %s", args[0])
 	}
@@ -105,11 +124,11 @@ func (s *script) startFollowing(ts *testscript.TestScript) {
 	if uplink.Proxy != "" {
 		address = "" // that of the policy
 	}
-	follower := hostfollow.New(hostfollow.Config{Ledger: h.ledger, AgentDir: agentDir, Reports: reporter, Uplink: uplink,
+	h.follower = hostfollow.New(hostfollow.Config{Ledger: h.ledger, AgentDir: agentDir, Reports: reporter, Uplink: uplink,
 		Broker: address, MachineID: id, HostKeys: hosttest.ReadHostKeys, Clock: clocks, Log: log})
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { follower.Run(ctx) })
+	running.Go(func() { h.follower.Run(ctx) })
 	s.stops = append(s.stops, func() {
 		stop()
 		running.Wait()

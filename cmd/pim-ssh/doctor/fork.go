@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -11,9 +12,10 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-// findForks returns a result if brokers or hosts have stopped because of a policy fork, which means two different
+// findForks returns a result for each sign of a policy fork, which means two different
 // revisions with the same number. If it finds no fork, it returns nothing rather than a passed check, because a host
 // that is offline may have seen one.
 func findForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (found []Result) {
@@ -29,6 +31,18 @@ func findForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (fou
 		add(missing("all grants are refused on %s", summary.Some(stopped, ", ")).
 			runAt("check that the stewards signed these revisions, and copy the current hash", "pim-ssh policy log").
 			runAt("as root on each host, through break-glass; it needs release 0.6.0", "pim-hostd resolve-fork HASH"))
+	}
+	if silent := hosts.SilentSinceRestore(ctx, c, cluster); len(silent) > 0 {
+		add(missing("no contact with %s since the restore; a host that has a revision which the restore lost may be "+
+			"stranded by a fork", summary.Some(silent, ", ")).
+			runAt(`as each steward; if it names a fork, see "The policy has forked" in the runbooks`, "pim-ssh policy log").
+			runAt("for a machine that no longer exists", "pim-ssh host remove HOST --why REASON"))
+	}
+	if brokers, err := c.API(ctx); err == nil && brokers.FindFork(ctx, c.Chain()) != nil {
+		dir, _ := c.StateDir() // the connection was opened from it
+		add(missing("this computer and the brokers are on different branches").
+			runAt("if the stewards keep the brokers' branch", "rm -f "+filepath.Join(dir, "chain")+" "+filepath.Join(dir, "fork")).
+			run("pim-ssh login CHAINFILE --no-sso"))
 	}
 	return found
 }

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -27,6 +28,22 @@ func Seen(ctx context.Context, c *cli.Connection) ([]Host, error) {
 // SeenIn is like Seen, but uses a host list that the caller has just read.
 func SeenIn(ctx context.Context, c *cli.Connection, list reader.HostList) ([]Host, error) {
 	return withStates(ctx, c, api.HostFilter{}, list.Shown, list.Verified)
+}
+
+// SilentSinceRestore returns the hosts that no broker has heard from since the latest restore from a backup. They may
+// have policy revisions that the restore lost. It returns nil if it cannot read the hosts.
+func SilentSinceRestore(ctx context.Context, c *cli.Connection, cluster api.Cluster) (names []statement.HostName) {
+	if cluster.Epoch == 0 {
+		return nil
+	}
+	since := cmp.Or(cluster.RestoredAt, c.Clock().Add(-freshFor)) // older brokers do not give the time
+	seen, _ := Seen(ctx, c)
+	for _, host := range seen {
+		if host.LastSeen <= since {
+			names = append(names, host.Name)
+		}
+	}
+	return names
 }
 
 // seenMatching is like Seen, but returns only the hosts that match a filter.

@@ -194,6 +194,7 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 		warnOfUndoing(env, r.before, r.doc)
 	}
 	j.warnOfChanges(ctx, env, *r)
+	j.warnOfUnseenRevision(ctx, *r)
 	return j.warnOfSecondSignature(*r)
 }
 

@@ -2,14 +2,19 @@ package policy
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
 // joined is the signer's connection to the deployment. It is the zero value if they have not joined.
@@ -78,6 +83,36 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 			"revision is discarded; to accept it instead, sign the custodians' file", a.Revision)
 	}
 	return checkTiming(j.c, r)
+}
+
+// warnOfUnseenRevision names those who may already have a revision with this number, if the brokers cannot rule that
+// out: either none answers, or a restore may have lost the revision.
+func (j joined) warnOfUnseenRevision(ctx context.Context, r revision) {
+	if j.c == nil {
+		return
+	}
+	var silent []statement.HostName
+	which := "hosts that have been silent since the restore"
+	if !j.online {
+		known, _ := j.c.KnownHosts("") // the warning is useful without them
+		silent = slices.Sorted(maps.Keys(known))
+		which = "hosts that this computer knows"
+	} else if j.c.Oversees() {
+		cluster, _ := cli.Read(ctx, j.c, (*api.Client).Cluster) // checkReadable reports a failure
+		silent = hosts.SilentSinceRestore(ctx, j.c, cluster)
+	}
+	if j.online && len(silent) == 0 {
+		return
+	}
+
+	j.c.Term.Warn("warning: if anybody already has a revision %d, signing another one forks the policy", r.doc.Revision)
+	if len(silent) > 0 {
+		j.c.Term.Warn("  %s may have one, and would then refuse all grants: %s", which, summary.Some(silent, ", "))
+	}
+	others := cli.Keep(r.signedBy().Stewards.People, func(p statement.Person) bool { return p != j.c.Person() })
+	if len(others) > 0 {
+		j.c.Term.Warn("  first ask %s for the newest revision in: pim-ssh policy log", cli.List(others))
+	}
 }
 
 // warnOfChanges warns about changes that may be mistakes, such as keys that are removed or that come back from an old

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
@@ -213,6 +214,10 @@ func (f *Follower) disconnected() []finding.Finding {
 		found.ID = finding.UplinkDown
 		found.What = failure.Error()
 		found.Next = link.DownHint
+	case errors.Is(failure, policy.ErrFork):
+		found.ID = finding.NotFollowing
+		found.What = failure.Error()
+		found.Next = strandedHint
 	case isRefusedEnrolment(failure):
 		found.ID = finding.BrokersRefuse
 		found.What = "the brokers refuse this machine's enrolment: " + refusal.Msg

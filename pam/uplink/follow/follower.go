@@ -135,7 +135,7 @@ func (f *Follower) follow(ctx context.Context) {
 			return
 		}
 
-		f.regainContact(ctx, err)
+		err = f.regainContact(ctx, err)
 		if f.position != before { // the stream delivered updates before it broke, so reset the backoff
 			pauses.Reset()
 		}
@@ -187,6 +187,11 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	submitter := f.newSubmitter(client)
 	if err := f.enrolOnce(ctx, submitter.submit); err != nil {
 		return fmt.Errorf("%w: %w", errEnrolment, err)
+	}
+
+	// Do not wait until there is a report to send: stewards assume that a connected host has no newer revision.
+	if f.brokersMayLackPolicy() {
+		_ = f.handInPolicies(ctx, client) // a refusal becomes a finding, and the next report tries again
 	}
 
 	proveCtx, cancelProve := context.WithTimeout(ctx, proveTimeout)

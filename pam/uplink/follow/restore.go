@@ -15,28 +15,47 @@ import (
 // does not know, or may not know this host. The host resends what it still has from the lost period: policy revisions,
 // and its reports of break-glass and console sessions.
 
-// regainContact tries to recover from errors that reconnecting alone cannot fix.
-func (f *Follower) regainContact(ctx context.Context, why error) {
+// regainContact tries to recover from errors that reconnecting alone cannot fix. It returns the error to report, which
+// is why unless it finds a fork behind it.
+func (f *Follower) regainContact(ctx context.Context, why error) error {
 	if isRefusedEnrolment(why) {
 		f.allowNewToken()
 	}
 	if !link.IsWrongBroker(why) && !link.IsUnknownHost(why) {
-		return
+		return why
 	}
 
 	chain := f.ledger.Chain()
 	client, err := f.config.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker},
 		f.ledger.Enrolment().Identity)
 	if err != nil {
-		return // followOnce will get the same error
+		return why // followOnce will get the same error
 	}
 	defer client.Close()
 
 	if link.IsUnknownHost(why) {
 		f.enrolAgain(ctx, client)
-		return
+		return why
 	}
 	client.UnverifiedPolicies(ctx, chain.Ref().Revision, f.receiver.TakeStewardsPolicies)
+
+	// Anybody could have answered, so a fork is only reported. Unlike one that a known broker shows, it does not stop
+	// this host, which recovers by itself if the brokers return to its branch.
+	client.UnverifiedPolicies(ctx, chain.BeforeRecent(), func(proofs []statement.Proof) {
+		if fork := chain.FindFork(proofs); fork != nil {
+			why = fmt.Errorf("this host gets no grants, because the brokers have another revision %d: %w", fork.Revision, fork)
+		}
+	})
+	return why
+}
+
+// strandedHint says how to reconnect a host whose branch of the policy does not list the brokers' keys.
+const strandedHint = `restore the brokers again with this host's branch: see "The policy has forked" in the runbooks`
+
+// brokersMayLackPolicy reports whether a restore may have lost a revision that this host has.
+func (f *Follower) brokersMayLackPolicy() bool {
+	known := f.ledger.Snapshot()
+	return !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
 }
 
 // reportLostBreakglass is called after the brokers were restored from a backup. It resends the reports of break-glass

@@ -136,12 +136,10 @@ func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Repor
 // send submits a signed message unchanged, and returns its index in the audit log.
 func (s *submitter) send(ctx context.Context, p statement.Proof) (uint64, error) {
 	f := s.follower
-	known := f.ledger.Snapshot()
 	index, err := s.client.Submit(ctx, p)
 	// Unavailable can mean that the brokers lack the policy revision that the message refers to, for example after a
 	// restore from backup. If that is possible, send them our revisions and try again.
-	isNewerThanRestore := !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
-	mayLackPolicy := isNewerThanRestore || f.ledger.DoubtsAuditLog()
+	mayLackPolicy := f.brokersMayLackPolicy() || f.ledger.DoubtsAuditLog()
 	if broker.KindOf(err) == broker.Unavailable && mayLackPolicy && !s.policiesSent {
 		s.policiesSent = f.handInPolicies(ctx, s.client) == nil
 		index, err = s.client.Submit(ctx, p)
