@@ -53,9 +53,13 @@ func TestSmallTeam(t *testing.T) {
 				follow()
 			}
 		},
+		"5. Back up every day":    s.backUp,
 		"6. Check":                s.work,
 		"If you lose your laptop": s.loseLaptop,
-		"If you lose the broker":  s.loseBroker,
+		"If you lose the broker": func(t *testing.T, follow func()) {
+			s.pim(t, "dave", "user", "add", "carol", "--admin", "--yes").Want(t, 0)
+			s.loseBroker(t, follow)
+		},
 
 		"4. Send requests and alerts to chat": func(t *testing.T, follow func()) {
 			s.startChat(t)
@@ -159,7 +163,7 @@ func TestSmallTeamHasLittleToLearn(t *testing.T) {
 		}
 	}
 	t.Logf("%d commands: %v; %d terms: %v", len(commands), commands, len(terms), terms)
-	if len(commands) > 12 || len(terms) > 15 || len(terms) == 0 {
-		t.Error("want at most 12 commands, and 1 to 15 terms")
+	if len(commands) > 13 || len(terms) > 15 || len(terms) == 0 {
+		t.Error("want at most 13 commands, and 1 to 15 terms")
 	}
 }

@@ -3,31 +3,115 @@
 package lab
 
 import (
-	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"pim-ssh/packaging/test/wait"
 )
 
-// loseBroker restores a backup from before the loss of the laptop.
-func (s team) loseBroker(t *testing.T, follow func()) {
-	s.sh(t, "db1", "tar -C /var/backups/pim-ssh -cf /root/backups.tar .")
-	s.give(t, "dave$", "backups.tar", s.Get(t, "db1", "/root/backups.tar"))
-	s.As(t, "dave", "sh", "-ec", "mkdir backups; tar -C backups -xf backups.tar").Want(t, 0)
-	s.prepareVM(t, "db1")
-	entry := regexp.MustCompile(`"?ip-10-77-0-21"?: \{address.*`)
-	var printed string
-	s.after[s.page.section(t, "If you lose the broker").commands[0].line] = func(*testing.T) { printed = entry.FindString(s.output) }
-	s.edit = func(string) string {
-		return entry.ReplaceAllLiteralString(string(s.Get(t, "desk", "/home/dave/restore.yaml")), printed)
-	}
-	follow()
-	s.useRole(t, "alice", "staging", "web1")
+// brokerFiles are what step 5 of small-team.md copies to the USB stick.
+var brokerFiles = []string{"name", "identity", "ca", "log"}
 
+// backUp follows step 5, in which dave needs root on db1 to copy the broker's keys.
+func (s team) backUp(t *testing.T, follow func()) {
+	grant := s.becomeRoot(t, "db1")
+	follow()
+	s.pim(t, "dave", "cancel", grant).Want(t, 0)
+}
+
+// loseBroker loses db1 twice, each time just after the other admin, carol, has changed the policy. The first change
+// reaches the other hosts, and the second reaches none.
+func (s team) loseBroker(t *testing.T, follow func()) {
+	s.instead = strings.NewReplacer()
+	hosts := strings.Fields(s.As(t, "dave", "sh", "-c", `pim-ssh host list | awk '/enforcing/ && $1 != "db1" {print $1}'`).Want(t, 0).Out)
+	commands := s.page.section(t, "If you lose the broker").commands
+	start := slices.IndexFunc(commands, func(c guideCommand) bool { return strings.HasPrefix(c.line, "systemctl enable") })
+	restore := guideSection{commands: commands[:start+1]}
+	s.after[commands[0].line] = func(t *testing.T) {
+		for _, name := range brokerFiles {
+			s.give(t, "db1#", name, s.Get(t, "desk", "/media/usb/"+name))
+		}
+	}
+	s.sh(t, "db1", "systemctl start pim-ssh-backup.service && tar -C /var/backups/pim-ssh -cf /root/backups.tar .")
+	s.give(t, "dave$", "backups.tar", s.Get(t, "db1", "/root/backups.tar"))
+	s.As(t, "dave", "sh", "-ec", "mkdir -p backups; tar -C backups -xf backups.tar").Want(t, 0)
+
+	change := func(t *testing.T, longest string) (hash string) {
+		return strings.TrimSpace(s.pim(t, "carol", "policy", "edit", "roles.root.longest="+longest, "--yes").Want(t, 0).Out)
+	}
+	brokerHas := func(t *testing.T, hash string) bool {
+		return strings.Contains(s.pim(t, "dave", "policy", "log").Want(t, 0).Out, hash)
+	}
+
+	runStep(t, "carol's change reached the hosts", func(t *testing.T) {
+		const countRevisions = "ls /var/lib/pim-ssh/host/policy | wc -l"
+		before := s.sh(t, hosts[0], countRevisions)
+		hash := change(t, "95m")
+		for _, host := range hosts {
+			wait.Within(t, host+" to get the change", time.Minute, func() bool { return s.sh(t, host, countRevisions) != before })
+		}
+		s.prepareVM(t, "db1")
+		s.follow(t, restore)
+		wait.Within(t, "a host to send the change back", time.Minute, func() bool { return brokerHas(t, hash) })
+		s.becomeRoot(t, hosts...)
+
+		count := len(restore.commands) + 1 // the page also says to copy files to the VM
+		t.Logf("%v grant again after %d commands", hosts, count)
+		if count > 5 {
+			t.Error("want at most five commands")
+		}
+	})
+
+	runStep(t, "carol's change reached no host", func(t *testing.T) {
+		for _, host := range hosts {
+			s.sh(t, host, "systemctl stop pim-uplink.socket pim-uplink.service")
+		}
+		hash := change(t, "100m")
+		s.prepareVM(t, "db1")
+		s.As(t, "dave", "rm", "epoch").Want(t, 0)
+		s.after[commands[start].line] = func(t *testing.T) {
+			for _, host := range hosts {
+				s.sh(t, host, "systemctl start pim-uplink.socket")
+			}
+			s.useRole(t, "dave", "staging", "web1")
+			if brokerHas(t, hash) {
+				t.Error("the broker has the change before carol has run anything")
+			}
+		}
+		follow()
+		if !brokerHas(t, hash) {
+			t.Error("carol's command did not send her change back")
+		}
+		s.becomeRoot(t, hosts...)
+	})
+
+	runStep(t, "db1 is set up again", s.setUpAgain)
+}
+
+// becomeRoot has dave log in to each host under a new grant, which it returns.
+func (s team) becomeRoot(t *testing.T, hosts ...string) string {
+	t.Helper()
+	grant := s.grant(t, "dave", "root@"+strings.Join(hosts, ","), "10m", "carol")
+	for _, host := range hosts {
+		wait.Within(t, "dave's login to "+host, 2*time.Minute, func() bool { return s.ssh(t, "dave", "root@"+host, "true").Code == 0 })
+	}
+	return grant
+}
+
+// setUpAgain repeats the steps that the page's last paragraph names.
+func (s team) setUpAgain(t *testing.T) {
 	s.instead = strings.NewReplacer("web1 --label env=staging", "db1 --address "+publicAddress, "web1", "db1",
 		"pim-ssh audit keygen", "head -1", "add pim-ssh-backup", "add pim-ssh-backup --lost")
 	s.startChat(t)
-	for _, step := range []int{2, 4, 5, 6} {
-		s.follow(t, s.page.sections[step])
+	for _, step := range []int{2, 4, 5} {
+		section := s.page.sections[step]
+		section.commands = slices.DeleteFunc(slices.Clone(section.commands), func(c guideCommand) bool {
+			return strings.HasPrefix(c.line, "scp ") // the stick has the broker's keys already
+		})
+		s.follow(t, section)
 	}
-	s.useRole(t, "frank", "emergency", "db1")
+	s.becomeRoot(t, "db1")
+	s.typeCommand(t, guideCommand{prompt: "dave$", line: "pim-ssh doctor", shows: []string{"The essentials are in place"}})
 }
