@@ -160,11 +160,11 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	if err != nil {
 		return err
 	}
-	allowed, own, err := c.alertsNamed(open, names)
-	if err != nil {
+	if err := c.checkNames(ctx, open, names); err != nil {
 		return err
 	}
-	if len(allowed) == 0 {
+	allowed, own := c.alertsNamed(open, names)
+	if len(allowed) == 0 && len(own) > 0 {
 		return cli.Denied(c.wayOut(own), "%s", aboutYou(idsOf(own)))
 	}
 
@@ -224,15 +224,30 @@ func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, w
 	return done, nil
 }
 
+// checkNames refuses an ID or a rule that no open alert has. It accepts alerts that a review or a revision has closed,
+// and informational ones, because scripts for older rules acknowledge those.
+func (c connection) checkNames(ctx context.Context, open []alert.Alert, names []string) error {
+	for _, name := range names {
+		if slices.ContainsFunc(open, func(a alert.Alert) bool { return isNamed(a, name) }) {
+			continue
+		}
+		all, err := c.brokers.Alerts(ctx, true)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(all, func(a alert.Alert) bool {
+			return isNamed(a, name) && (a.ClosedBy != alert.SignOff{} || (a.Routine && a.Severity == policy.Info))
+		}) {
+			return cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
+		}
+		c.Term.Info("%s: nothing is left to acknowledge", name)
+	}
+	return nil
+}
+
 // alertsNamed finds the open alerts with the given IDs or rules. It returns those that the user may acknowledge, and
 // separately those about the user, which someone else must acknowledge.
-func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []alert.Alert, own []alert.Alert, err error) {
-	for _, name := range names {
-		if !slices.ContainsFunc(open, func(a alert.Alert) bool { return isNamed(a, name) }) {
-			return nil, nil, cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
-		}
-	}
-
+func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed, own []alert.Alert) {
 	for _, a := range open {
 		switch {
 		case !slices.ContainsFunc(names, func(name string) bool { return isNamed(a, name) }):
@@ -242,7 +257,7 @@ func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []a
 			allowed = append(allowed, a)
 		}
 	}
-	return allowed, own, nil
+	return allowed, own
 }
 
 // wayOut says how the alerts that the user must leave to others can be closed.
