@@ -94,6 +94,7 @@ func TestExpectedChangesRaiseNoAlertForAnyOpenGrant(t *testing.T) {
 }
 
 func TestDangerousChangesAreNeverExpected(t *testing.T) {
+	shown := strings.NewReplacer("planted", "added", "root's hook", "pim-ssh's configuration")
 	for _, item := range []string{
 		secondRoot,
 		"planted: /etc/sudoers.d/zz: sudo rules, mode 0440",
@@ -115,7 +116,7 @@ func TestDangerousChangesAreNeverExpected(t *testing.T) {
 		found := r.alerts(policy.Residue)
 		if len(found) != 1 || found[0].Person != "alice" {
 			t.Errorf("%s: %+v", item, found)
-		} else if strings.Contains(item, ": ") && !strings.HasSuffix(found[0].Text, "a grant: "+strings.Replace(item, "planted", "added", 1)) {
+		} else if strings.Contains(item, ": ") && !strings.HasSuffix(found[0].Text, "a grant: "+shown.Replace(item)) {
 			t.Errorf("want only %q in %q", item, found[0].Text)
 		}
 	}
