@@ -38,6 +38,10 @@ func (s team) loseBroker(t *testing.T, follow func()) {
 	s.give(t, "dave$", "backups.tar", s.Get(t, "db1", "/root/backups.tar"))
 	s.As(t, "dave", "sh", "-ec", "mkdir -p backups; tar -C backups -xf backups.tar").Want(t, 0)
 
+	wait.Within(t, "carol's computer to accept the recovery of dave's keys", time.Minute, func() bool {
+		return s.pim(t, "carol", "policy", "show").Out == s.pim(t, "dave", "policy", "show").Out
+	})
+
 	change := func(t *testing.T, longest string) (hash string) {
 		return strings.TrimSpace(s.pim(t, "carol", "policy", "edit", "roles.root.longest="+longest, "--yes").Want(t, 0).Out)
 	}
