@@ -28,7 +28,8 @@ func (c *Client) noteConfirmed(ref statement.PolicyRef) {
 }
 
 // confirmOrSendBack takes the brokers' answer to a request for the client's newest revision. If they have it, the
-// client remembers that. If not, it sends them the revisions that they have lost. A failure is only a warning.
+// client remembers that. If not, it sends them the revisions that they have lost, unless those are disputed.
+// A failure is only a warning.
 func (c *Client) confirmOrSendBack(ctx context.Context, shown api.Policies) {
 	if len(shown.Policies) > 0 {
 		proof, _ := c.chain.Unpack(shown.Policies[0]) // a revision that the chain has stays packed
@@ -40,7 +41,7 @@ func (c *Client) confirmOrSendBack(ctx context.Context, shown api.Policies) {
 
 	confirmed := c.confirmed()
 	waitsAgain := shown.Announced != nil && c.chain.RevisionOf(shown.Announced.Hash()) != 0
-	if waitsAgain || c.chain.Place(confirmed) != policy.Known {
+	if waitsAgain || c.isForked() || c.chain.Place(confirmed) != policy.Known {
 		return
 	}
 	sent, _, err := c.publishMissing(ctx, c.chain.Until(confirmed.Revision), nil)
