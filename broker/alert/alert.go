@@ -29,8 +29,8 @@ type Alert struct {
 	Next     string             `json:"next"`                       // the command to type
 	Drill    bool               `json:"drill,omitzero" since:"7"`   // use IsDrill instead of reading this field
 	Routine  bool               `json:"routine,omitzero" since:"8"` // the alert needs no acknowledgement; see routine.go
-	// OthersUntil is the time until which a user whom the alert involves must leave it to others. It is set if there
-	// was another admin when the alert was raised.
+	// OthersUntil is the time until which a user whom the alert involves must leave it to others. It is set when a
+	// revision removes the last of those others.
 	OthersUntil statement.Time `json:"others_until,omitzero" since:"10"`
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
@@ -83,6 +83,20 @@ func (a Alert) NeedsOtherAt(doc *policy.Document, person statement.Person, now s
 	return a.NeedsOther(doc, person) || (a.Involves(person) && now < a.OthersUntil)
 }
 
+// delayOwnAlerts sets OthersUntil in the last day's alerts that the revision just adopted would let a user close
+// themselves.
+func (d *Detector) delayOwnAlerts(before *policy.Document) {
+	for i, a := range slices.Backward(d.Alerts) {
+		if d.Rules < feature.OwnAlertDelay || d.Now >= a.At+day {
+			return
+		}
+		lostOther := func(p statement.Person) bool { return p != "" && a.NeedsOther(before, p) && !a.NeedsOther(d.doc, p) }
+		if a.IsOpen() && (lostOther(a.Person) || slices.ContainsFunc(a.Actors, lostOther)) {
+			d.Alerts[i].OthersUntil = a.At + day
+		}
+	}
+}
+
 // After returns the alerts after an id, the oldest first. The caller must not keep the slice.
 func (d *Detector) After(id statement.AlertID) []Alert {
 	return d.Alerts[sort.Search(len(d.Alerts), func(i int) bool { return d.Alerts[i].ID.Compare(id) > 0 }):]
@@ -111,12 +125,6 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 	a.At = d.Now
 	a.Rule = rule
 	a.Text = fmt.Sprintf(format, args...)
-	if d.Rules >= feature.OwnAlertDelay && a.IsOpen() &&
-		slices.ContainsFunc(append([]statement.Person{a.Person}, a.Actors...), func(p statement.Person) bool {
-			return p != "" && a.NeedsOther(d.doc, p)
-		}) {
-		a.OthersUntil = d.Now + day
-	}
 	d.Alerts = append(d.Alerts, a)
 	if len(d.Alerts) > MaxAlerts {
 		d.dropAlerts()

@@ -209,6 +209,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	// run 0.3.0.
 	if e.Index > 0 {
 		d.observeRetention(before, about.Actors)
+		d.delayOwnAlerts(before)
 	}
 }
 

@@ -166,3 +166,13 @@ func TestRemovingTheOtherAdminDelaysClosingOnesOwnAlerts(t *testing.T) {
 		}
 	}
 }
+
+func TestNobodyWaitsUnlessAnAdminWasRemoved(t *testing.T) {
+	r := newRecord(t, nil).underRules(10) // dave and frank are the only admins
+	r.Add(&event.FactorReset{Person: "dave", Of: "frank", Proof: brokertest.Unsigned(statement.Factor{})})
+	r.revise(addsKey("alice"))
+	a := r.wantAlerts(t, policy.FactorChange, 1)[0]
+	if !a.Involves("frank") || !a.NeedsOtherAt(r.detector.doc, "dave", r.Now) || a.NeedsOtherAt(r.detector.doc, "frank", r.Now) {
+		t.Errorf("frank, and only frank, must be able to close %+v", a)
+	}
+}
