@@ -21,7 +21,9 @@ func (d *Detector) isReviewed(next *policy.Document, proof statement.Proof) bool
 	stewards := map[statement.Person]bool{}
 	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // brokers have verified it
 	for _, signer := range signers {
-		if user, _ := d.doc.KeyOwner(signer.Key); d.doc.Steward(user) && d.doc.Stewards.SecondFactor.ShownBy(signer) {
+		user, _ := d.doc.KeyOwner(signer.Key)
+		isBlocked := d.People[user] != nil && slices.Contains(d.People[user].Blocked, signer.Key) // a thief may have it
+		if d.doc.Steward(user) && d.doc.Stewards.SecondFactor.ShownBy(signer) && !isBlocked {
 			stewards[user] = true
 		}
 	}

@@ -176,3 +176,27 @@ func TestNobodyWaitsUnlessAnAdminWasRemoved(t *testing.T) {
 		t.Errorf("frank, and only frank, must be able to close %+v", a)
 	}
 }
+
+func TestABlockedKeyIsNoSecondSteward(t *testing.T) {
+	r := newStewarded(t, 10)
+	r.Add(&event.KeysBlocked{Person: "gwen", Of: "gwen",
+		Proof: brokertest.Unsigned(statement.Block{Of: "gwen", Keys: r.Policy.People["gwen"].Keys})})
+	r.reviseBy(addsKey("alice"), "dave", "gwen")
+	if open := r.open(policy.PolicyChange); len(open) != 1 {
+		t.Errorf("got %+v, want one open alert", open)
+	}
+}
+
+func TestANewSSOIdentityForUnapprovedRootStaysOpen(t *testing.T) {
+	for user, want := range map[statement.Person]int{"sre": 1, "alice": 0} {
+		r := newStewarded(t, 10, hasBlocker(t))
+		r.reviseBy(func(doc *policy.Document) {
+			entry := doc.People[user]
+			entry.Subjects = map[statement.IssuerName]string{"corp": "somebody-else"}
+			doc.People[user] = entry
+		}, "dave", "gwen")
+		if open := r.open(policy.PolicyChange); len(open) != want {
+			t.Errorf("%s: got %+v, want %d open", user, open, want)
+		}
+	}
+}

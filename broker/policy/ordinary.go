@@ -14,7 +14,7 @@ import (
 const classifiedVersion = 7
 
 // IsOrdinary reports whether the next revision leaves alone the admins, brokers, identity providers, break-glass,
-// recording keys and alerts. It does not look for root without approval; see WidensUnapproved.
+// recording keys and alerts. It does not look for root without approval; see Widening.
 //
 // It names the fields that may change, so a change to a field that is added later is grave by default.
 func IsOrdinary(old, next *Document) bool {

@@ -78,6 +78,11 @@ func (w Widening) unapproved(doc *Document, role Role) map[Name][]Eligibility {
 // hasNewCredentials reports whether somebody else could act as a user or a workload identity under the next revision.
 func (w Widening) hasNewCredentials(who Name) bool {
 	user := statement.Person(who)
+	for issuer, subject := range w.Next.People[user].Subjects {
+		if subject != "" && subject != w.Old.People[user].Subjects[issuer] {
+			return true
+		}
+	}
 	return !isSubset(w.Old.People[user].Keys, w.Next.People[user].Keys) || !isSame(w.Old.Machines[user], w.Next.Machines[user])
 }
 
