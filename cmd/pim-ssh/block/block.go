@@ -99,7 +99,7 @@ type change struct {
 	// once after the two steps, instead of after each.
 	both          bool
 	skipsReplaced bool // if set, an unblock skips the user's old keys that the policy has replaced
-	isLeaver      bool // if set, the user is being removed, and only their keys in these revisions are blocked
+	isLeaver      bool // if set, the user is being removed, so their former keys are blocked too
 
 	revisions []*policy.Document // the current revision, and any that have not taken effect yet
 }

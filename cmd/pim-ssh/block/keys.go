@@ -222,7 +222,7 @@ func ReplaceCommand(of statement.Person, key statement.Key, hasOthers bool) stri
 // public key file.
 //
 // For an unblock, only blocked keys can match. For a block, any key that the policy has ever listed can match. However,
-// blocking a current user by name selects only their keys in the current and pending revisions, not their former keys.
+// blocking a current user by name leaves out their former keys, unless the user is being removed.
 func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.Person, []statement.Key, error) {
 	name := typed.name
 	blocked := typed.lift
@@ -238,7 +238,7 @@ func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 	_, isMachine := c.Policy().Machines[statement.Person(name)]
 	matches := func(key statement.Key) bool {
 		lists := func(doc *policy.Document) bool { return doc.HoldsKeyOrPasskey(owners[key], key) }
-		return string(owners[key]) == name && (blocked || (!isListed && !typed.isLeaver) || slices.ContainsFunc(typed.revisions, lists))
+		return string(owners[key]) == name && (blocked || !isListed || typed.isLeaver || slices.ContainsFunc(typed.revisions, lists))
 	}
 	if !slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(name)) {
 		matches = cli.KeyNamed(name)
