@@ -15,9 +15,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-// findForks returns a result for each sign of a policy fork, which means two different
-// revisions with the same number. If it finds no fork, it returns nothing rather than a passed check, because a host
-// that is offline may have seen one.
+// findForks returns a result for each sign of a policy fork, which means two different revisions with the same number.
+// If it finds no fork, it returns nothing rather than a passed check, because a host that is offline may have seen one.
 func findForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (found []Result) {
 	add := func(r Result) {
 		r.Check = "fork"
