@@ -32,7 +32,8 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		PreRunE: func(_ *cobra.Command, args []string) error {
 			flags.prompts = env.MayAsk()
 			if len(args) == 1 && flags.reason == "" && !flags.prompts {
-				return cli.Usage("pim-ssh extend "+args[0]+` --why "…"`, "a reason is required; approvers read it before they decide")
+				return cmp.Or(checkNoDuration(args...),
+					cli.Usage("pim-ssh extend "+args[0]+` --why "…"`, "a reason is required; approvers read it before they decide"))
 			}
 			return nil
 		},
@@ -40,20 +41,18 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 
 	takeID(env, cmd, "pim-ssh status", ssh.OwnGrants, nil, func(ctx context.Context, c *cli.Connection, id string) error {
 		body, err := draftExtension(ctx, c, id, hosts, flags)
-		if err != nil {
-			return err
+		if err != nil { // only now, because an ID can begin with 2h too
+			return cmp.Or(checkNoDuration(id), err)
 		}
 		return submitOrResume(ctx, c, body, flags)
 	})
 
 	oneID := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		// An ID could begin with 2h too, and can then be given as g-2h.
-		if i := slices.IndexFunc(args, isDuration); i >= 0 {
-			fixed := strings.Join(slices.Insert(slices.Clone(args), i, "--for"), " ")
-			return cli.Usage("pim-ssh extend "+fixed+` --why "…"`, "%s is a duration, which needs --for", args[i])
+		if err := oneID(cmd, args); err != nil {
+			return cmp.Or(checkNoDuration(args...), err)
 		}
-		return oneID(cmd, args)
+		return nil
 	}
 
 	flags.register(cmd)
@@ -62,9 +61,15 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func isDuration(typed string) bool {
-	_, err := cli.ParseDuration(typed)
-	return err == nil
+// checkNoDuration explains a duration that was typed without --for.
+func checkNoDuration(args ...string) error {
+	for i, arg := range args {
+		if _, err := cli.ParseDuration(arg); err == nil {
+			fixed := strings.Join(slices.Insert(slices.Clone(args), i, "--for"), " ")
+			return cli.Usage("pim-ssh extend "+fixed+` --why "…"`, "%s is a duration, which needs --for", arg)
+		}
+	}
+	return nil
 }
 
 func draftExtension(ctx context.Context, c *cli.Connection, id string, only []string,
