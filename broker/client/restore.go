@@ -47,7 +47,8 @@ func (c *Client) confirmOrSendBack(ctx context.Context, shown api.Policies) {
 	sent, _, err := c.publishMissing(ctx, c.chain.Until(confirmed.Revision), nil)
 	switch {
 	case err == nil && sent > 0:
-		c.config.Info("sent policy revision %d back to the brokers, which had lost it", confirmed.Revision)
+		c.config.Warn("sent policy revision %d back to the brokers, which had lost it; if nobody restored them, they may "+
+			"have gone back to a snapshot: have an auditor run pim-ssh audit verify", confirmed.Revision)
 	case err != nil && !c.warnIfForked(ctx):
 		c.config.Warn("the brokers have lost policy revision %d, and sending it back failed: %v; tell the stewards "+
 			"before they change the policy", confirmed.Revision, err)

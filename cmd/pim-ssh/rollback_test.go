@@ -153,7 +153,7 @@ func TestBrokersGoBackToASnapshot(t *testing.T) {
 		c.awaitNewestCheckpoint(old.host)
 		old.host.disconnect()
 		goBack()
-		c.expect("cluster status", 69, "policy revision.*"+namesTheRestore)
+		c.expect("cluster status", 0, "had lost it.*snapshot.*audit verify")
 		old.host.connect()
 		c.expect("audit verify", 1, "host db1 reported.*"+namesTheRestore)
 		c.expect("host show db1", 0, namesTheRestore)
