@@ -68,6 +68,10 @@ func (c *personChange) blockAndRemove(ctx context.Context, to *cli.Connection) e
 		return notListed
 	case c.person == to.Person():
 		return cli.Usage("ask another steward to run this command", "you could not remove yourself after blocking your own keys")
+	case c.before.Steward(c.person) && c.before.Stewards.Threshold >= len(c.before.Stewards.People):
+		return cli.Invalid(fmt.Sprintf(`first, with their signature: pim-ssh policy edit stewards.threshold=%d; if it cannot wait: `+
+			`pim-ssh block %s --why "…"`, max(1, len(c.before.Stewards.People)-1), c.person),
+			"the policy cannot be changed without %s, so nothing was blocked or removed", c.person)
 	}
 
 	if err := block.Leaver(ctx, to, c.person, c.why); err != nil {

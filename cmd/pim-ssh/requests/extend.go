@@ -66,6 +66,9 @@ func checkNoDuration(args ...string) error {
 	for i, arg := range args {
 		if _, err := cli.ParseDuration(arg); err == nil {
 			fixed := strings.Join(slices.Insert(slices.Clone(args), i, "--for"), " ")
+			if len(args) == 1 {
+				fixed = "ID " + fixed
+			}
 			return cli.Usage("pim-ssh extend "+fixed+` --why "…"`, "%s is a duration, which needs --for", arg)
 		}
 	}

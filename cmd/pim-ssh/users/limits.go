@@ -51,6 +51,12 @@ func parseUntil(typed string, now statement.Time) (statement.Time, error) {
 // reach, which is not an error because they may be enrolled later.
 func (ch change) checkLimits(ctx context.Context, c *cli.Connection) error {
 	if ch.limits == (limits{}) {
+		for _, role := range ch.roles {
+			if isLimited(c.Policy(), ch.user, role) {
+				c.Term.Warn("warning: this gives %s the role %s without an end, on all its hosts, instead of: %s; to keep a limit, "+
+					"add --until or --host", ch.user, role, c.Policy().EligibilityOf(ch.user, role)[0])
+			}
+		}
 		return nil
 	}
 	if len(ch.roles) == 0 || len(ch.groups) > 0 || ch.like != "" || ch.steward {
@@ -71,6 +77,12 @@ func (ch change) checkLimits(ctx context.Context, c *cli.Connection) error {
 		}
 	}
 	return nil
+}
+
+// isLimited reports whether a user's only entry in a role is their own, and has dates or hosts.
+func isLimited(doc *policy.Document, user statement.Person, role statement.RoleName) bool {
+	return len(doc.EligibilityOf(user, role)) == 1 &&
+		slices.ContainsFunc(doc.Roles[role].Dated, func(e policy.Eligibility) bool { return e.Who == policy.Name(user) })
 }
 
 // apply replaces the user's own entry in a role's eligible list with one that has these limits.
