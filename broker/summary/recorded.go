@@ -56,6 +56,26 @@ func (r *recorded) add(host statement.HostName, report statement.Report) {
 	r.anchors[recording] = *report.Anchor
 }
 
+// UnknownCommands says how many logins in a grant's reports have no complete recording. It returns "" if all have one.
+func UnknownCommands(reports []statement.Report) string {
+	unknown := 0
+	awaited := map[onHost]bool{}
+	for _, r := range reports {
+		session := onHost{r.Host, r.Session}
+		if r.What == statement.SessionOpened && r.Service == "sshd" {
+			awaited[session] = true
+			unknown++
+		} else if a := r.Anchor; awaited[session] && a != nil && a.Last && a.Pieces > 0 && a.Gaps == 0 {
+			delete(awaited, session)
+			unknown--
+		}
+	}
+	if unknown == 0 {
+		return ""
+	}
+	return "the commands of " + count(unknown, "login", "logins") + " are unknown: no complete recording was reported"
+}
+
 // count returns the number of non-empty recordings, and the number of incomplete ones. A recording is incomplete if it
 // is empty or has gaps. If the access has ended (isOver), recordings that were never finished or never started count as
 // incomplete too.

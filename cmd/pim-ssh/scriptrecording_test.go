@@ -23,7 +23,7 @@ import (
 
 // session HOST REQUEST|- NAME OUTPUT... does what a host does for a login under a grant, or with - for a break-glass
 // entry: it sends a piece for each output, which may have Go's escapes, and reports. Without outputs it reports the
-// grant's end. A session named hidden was an hour ago, and is not reported.
+// grant's end. A session named hidden was an hour ago, and is not reported. One named unrecorded sends no piece.
 // The host has enrolled with hostkey.pub, and the recipient is $RECIPIENT.
 func (s *script) session(ts *testscript.TestScript, _ bool, args []string) {
 	host := s.hosts[statement.HostName(args[0])]
@@ -51,6 +51,9 @@ func (s *script) session(ts *testscript.TestScript, _ bool, args []string) {
 	if h.Grant != "" {
 		report(statement.SessionOpened, nil)
 		defer report(statement.SessionClosed, nil)
+	}
+	if h.Session == "unrecorded" {
+		return
 	}
 	key, err := ssh.ParseRawPrivateKey([]byte(ts.ReadFile("hostkey.pub.identity")))
 	ts.Check(err)

@@ -45,6 +45,7 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 			if err := cmp.Or(printHistory(env, newHistoryJSON(history, env.JSON())), history.Err); err != nil {
 				return TellFailure(env, err, nil) // the printed history already includes the verdict
 			}
+			warnOfUnknownCommands(env, history)
 			TellVerdict(env, history.Verdict, "the history of "+history.ID, "--json lists them all")
 			return VerdictError(history.Verdict, requireComplete)
 		},
@@ -68,6 +69,16 @@ func readHistory(ctx context.Context, env *cli.Env, dir, id string) (reader.Hist
 	}
 	history.Verdict, err = logs.VerdictOn(ctx, history)
 	return history, err
+}
+
+func warnOfUnknownCommands(env *cli.Env, history reader.History) {
+	var reports []statement.Report
+	for _, row := range history.Rows {
+		reports = append(reports, row.Report())
+	}
+	if unknown := summary.UnknownCommands(reports); unknown != "" {
+		env.Term.Warn("%s", unknown)
+	}
 }
 
 // idOf returns the ID of a row. It uses the event's actual position in the audit log, because a forged event may claim

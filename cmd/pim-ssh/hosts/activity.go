@@ -84,6 +84,9 @@ func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 		fields = append(fields, heading, term.Field{Weight: heading.Weight, Lines: a.Shown, Quoted: true})
 	}
 
+	if unknown := summary.UnknownCommands(activity.Reports); unknown != "" {
+		fields = append(fields, term.Field{Label: "note", Lines: []string{unknown}, Weight: term.Decisive})
+	}
 	if len(fields) > 0 {
 		fields = append(fields, term.NewField("reports", "signed by their hosts; only an auditor can check that none is missing"))
 	}

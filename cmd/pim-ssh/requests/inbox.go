@@ -11,10 +11,12 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -392,6 +394,12 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 		Row: []string{cli.ShortID(review.Grant), string(review.Person), string(review.Role), hosts, "review",
 			cli.Ago(review.At, c.Clock()), reason},
 		Next: reviewHint, isEarly: isEarly, at: review.At, tone: requestview.RoleTone(c.Policy().Roles[review.Role]),
+		reason: reason,
+		addDetails: func(item *Item) {
+			activity := reader.NewReports(c.Client).OfID(review.Grant).ReadActivity(ctx)
+			item.notes = cli.NonEmpty(summary.UnknownCommands(activity.Reports))
+			item.Row[slices.Index(inboxHeader, "WHY")] = strings.Join(append(item.notes, reason), ": ")
+		},
 	}
 }
 
