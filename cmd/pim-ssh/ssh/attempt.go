@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hoststore"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -135,6 +136,10 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 
 		if expires := a.Policy().Expires; expires <= a.Clock() {
 			a.warn("the policy expired at %s; hosts refuse all grants until the stewards renew it", a.Instant(expires))
+		}
+		if hasOption(a.ssh.args, tunnelOption()) && !slices.Contains(id.grant.Permit, policy.PortForwarding) {
+			a.warn("the role %s does not permit port forwarding, so the host will refuse this tunnel; "+
+				"use a role that has permit: [port-forwarding]", id.grant.Role)
 		}
 		return id, nil
 	}

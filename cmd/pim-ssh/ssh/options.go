@@ -1,6 +1,7 @@
 package ssh
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,7 +15,9 @@ var (
 	// noLoginOption matches the ssh flags that do not log in, even when combined with others as in -vG. They are -G,
 	// which prints the configuration, and -O, which controls a shared connection.
 	noLoginOption = text.LazyRegexp(`^-[46AaCfgKkMNnqsTtVvXxYy]*[GO]`)
-	userSetting   = text.LazyRegexp(`^(?i:user)[ =]+"?([^"]+)"?$`)
+	// tunnelOption matches the ssh flags that forward a port.
+	tunnelOption = text.LazyRegexp(`^-[46AaCfgKkMNnqsTtVvXxYy]*[DLRW]`)
+	userSetting  = text.LazyRegexp(`^(?i:user)[ =]+"?([^"]+)"?$`)
 	// ownFlag matches a flag that is meant for pim-ssh instead of ssh, such as --json or -q. If the flag has a value,
 	// that must be in the same string, as in -ojson.
 	ownFlag = text.LazyRegexp(`^(--.*|-[qh]|-q?o=?(json|text))$`)
@@ -78,19 +81,22 @@ func accountIn(args []string) string {
 	return ""
 }
 
-// logsIn reports whether an ssh command line really logs in, unlike ssh -G or ssh -O. It checks the options both before
-// and after the host name, and stops at the remote command.
-func logsIn(args []string) bool {
+// logsIn reports whether an ssh command line really logs in, unlike ssh -G or ssh -O.
+func logsIn(args []string) bool { return !hasOption(args, noLoginOption()) }
+
+// hasOption reports whether an ssh command line has a matching option. It checks the options both before and after the
+// host name, and stops at the remote command.
+func hasOption(args []string, option *regexp.Regexp) bool {
 	for hasHost := false; len(args) > 0 && args[0] != "--"; args = args[min(optionLength(args[0]), len(args)):] {
 		switch {
-		case noLoginOption().MatchString(args[0]):
-			return false
+		case option.MatchString(args[0]):
+			return true
 		case strings.HasPrefix(args[0], "-"):
 		case hasHost:
-			return true
+			return false
 		default:
 			hasHost = true
 		}
 	}
-	return true
+	return false
 }
