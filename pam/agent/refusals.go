@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -61,21 +62,35 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 	doc := s.Chain.Current()
 	ownsLogin := func(p statement.Person) bool { return doc.People[p].Account == login }
 	mayBeInDirectory := len(doc.Issuers) > 0 && !doc.AccountIsTaken(login)
-	var fitting []string
+	var fitting []statement.RoleName
 	for name, role := range doc.Roles {
 		if !role.Hosts.Selects(s.Host.Name, s.Host.Labels) || (account != "" && !slices.Contains(role.Accounts, account)) {
 			continue
 		}
 		if login == "" || role.SudoFrom == login || (role.SudoFrom == "" && len(role.Sudo) > 0 &&
 			(slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) || (mayBeInDirectory && IsForDirectory(doc, role)))) {
-			fitting = append(fitting, "pim-ssh request "+string(name)+"@"+string(s.Host.Name))
+			fitting = append(fitting, name)
 		}
 	}
 
 	if len(fitting) == 0 {
 		return "pim-ssh roles"
 	}
-	return slices.Min(fitting)
+	easiest := slices.MinFunc(fitting, func(x, y statement.RoleName) int {
+		return cmp.Or(effort(doc.Roles[x])-effort(doc.Roles[y]), cmp.Compare(x, y))
+	})
+	return fmt.Sprintf("pim-ssh request %s@%s", easiest, s.Host.Name)
+}
+
+// effort orders roles for a suggestion. An emergency role comes last, because it raises an alert.
+func effort(role policy.Role) int {
+	switch {
+	case role.Emergency:
+		return 2
+	case role.Approvals.None:
+		return 0
+	}
+	return 1
 }
 
 // IsForDirectory reports whether the role is open to SSO users who are not listed in the policy, and whose identity

@@ -114,6 +114,26 @@ func TestRevisionThatRemovesFullRootEndsItsRunsAsOtherAccounts(t *testing.T) {
 	}
 }
 
+func TestRefusalSuggestsTheRoleThatIsEasiestToGet(t *testing.T) {
+	shared := func(r *policy.Role) { r.SudoFrom = "postgres" }
+	roles := variants{"root": shared, "alarm": func(r *policy.Role) {
+		shared(r)
+		r.Emergency = true
+		r.PlainKey = true
+	}}
+	if got := newManualHost(t, roles).suggestCommand("postgres", ""); got != "pim-ssh request root@db1" {
+		t.Errorf("beside an emergency role: %s", got)
+	}
+	roles["staging"] = func(r *policy.Role) {
+		shared(r)
+		r.Approvals = policy.Approvals{None: true}
+		r.PlainKey = true
+	}
+	if got := newManualHost(t, roles).suggestCommand("postgres", ""); got != "pim-ssh request staging@db1" {
+		t.Errorf("beside a role that needs approval: %s", got)
+	}
+}
+
 func TestSudoFromASharedAccountIsOnlyForTheHolder(t *testing.T) {
 	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
 	alices := h.grant("alice", "db-login", 600)

@@ -187,11 +187,8 @@ func resolveDir(command policy.Command) string {
 func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	const listRoles = "pim-ssh roles, on your workstation"
 	role, fits := roleFor(s, *r)
-	switch {
-	case !fits && r.Role != "":
-		return listRoles, fmt.Errorf("the role %s does not allow that command as %s on %s", r.Role, r.As, s.Host.Name)
-	case !fits:
-		return listRoles, fmt.Errorf("none of the roles that you can request allows that command as %s on %s", r.As, s.Host.Name)
+	if !fits {
+		return listRoles, whyNoRole(s, *r)
 	}
 
 	rule := s.Chain.Current().Roles[role]
@@ -214,6 +211,30 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 		return ledger.StaleHint, fmt.Errorf("%s cannot reach the brokers, so no approver would see the request", s.Host.Name)
 	}
 	return "", nil
+}
+
+// whyNoRole explains why roleFor found nothing. That does not mean that no role allows the command, because roleFor
+// leaves out emergency roles, and cannot tell who is using a shared account.
+func whyNoRole(s ledger.Snapshot, r request) error {
+	doc := s.Chain.Current()
+	person := ownerOf(doc, r.account)
+	var allowing []string
+	for name, role := range doc.Roles {
+		if role.Hosts.Selects(s.Host.Name, s.Host.Labels) && coverageOf(role.Sudo, r) != notCovered &&
+			cmp.Or(r.Role, name) == name && (person == "" || doc.Eligible(person, name)) {
+			allowing = append(allowing, fmt.Sprintf("%s (sudo from %s)", name, cmp.Or(role.SudoFrom, "the user's own account")))
+		}
+	}
+	slices.Sort(allowing)
+
+	switch {
+	case len(allowing) > 0:
+		return fmt.Errorf("these roles allow that command, but you must request them on your workstation: %s",
+			strings.Join(allowing, ", "))
+	case r.Role != "":
+		return fmt.Errorf("the role %s does not allow that command as %s on %s", r.Role, r.As, s.Host.Name)
+	}
+	return fmt.Errorf("none of the roles that you can request allows that command as %s on %s", r.As, s.Host.Name)
 }
 
 // roleFor picks the role to request for a command. It prefers the role whose sudo rules fit the command most closely,

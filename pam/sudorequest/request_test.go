@@ -132,6 +132,25 @@ func TestRequestIsAllowedOnceGranted(t *testing.T) {
 	}
 }
 
+func TestRefusalNamesRolesThatCannotBeRequestedOnTheHost(t *testing.T) {
+	s := newAskedHost(t, func(doc *policy.Document) {
+		doc.V = policy.Version
+		root := doc.Roles["root"]
+		root.Accounts = []statement.Account{"postgres", "root"}
+		root.SudoFrom = "postgres"
+		doc.Roles["root"] = root
+	})
+	const want = "these roles allow that command, but you must request them on your workstation: root (sudo from postgres);"
+	for user, uid := range map[string]int{"alice": hosttest.AliceUID, "postgres": hosttest.PostgresUID} {
+		for _, role := range []string{"", "root"} {
+			got := hosttest.NewCaller(t, uid, uid).Ask(s.asks, &wire.Ask{User: user, As: "root", Command: "/usr/bin/id", Role: role})
+			if got.Allow || got.Seconds > 0 || !strings.Contains(got.Text, want) {
+				t.Errorf("%s with --role=%s: %+v", user, role, got)
+			}
+		}
+	}
+}
+
 // People who are eligible for nothing cannot add to the record, whatever they send.
 func TestIneligibleRequestIsNotReported(t *testing.T) {
 	s := newAskedHost(t, nil)
@@ -146,7 +165,8 @@ func TestIneligibleRequestIsNotReported(t *testing.T) {
 		"eligible, but not for this role": {hosttest.ErinUID, hosttest.ErinUID,
 			&wire.Ask{User: "erin", As: "root", Command: restart, Role: "root"}, "root does not allow that command"},
 		"no person at all": {hosttest.PostgresUID, hosttest.PostgresUID,
-			&wire.Ask{User: "postgres", As: "root", Command: restart}, "none of the roles that you can request"},
+			&wire.Ask{User: "postgres", As: "root", Command: restart},
+			"request them on your workstation: db-admin (sudo from the user's own account), root (sudo from"},
 		"who says to be alice": {hosttest.ErinUID, hosttest.ErinUID,
 			&wire.Ask{User: "alice", As: "root", Command: restart},
 			"account alice has uid 61001, but the caller's real uid is 61002"},
