@@ -21,7 +21,7 @@ const (
 
 var (
 	notifyFile      = text.LazyRegexp(`^(?:/etc/pim-ssh/(notify-[a-z0-9-]+)\.url|` + brokerDropIns + `/(notify-[a-z0-9-]+)\.conf)$`)
-	backupSettings  = text.LazyRegexp(`^BACKUP_TO=[0-9a-z,]+\n(\n|PIM_SSH_(PROXY|BROKER)=[ -~]*\n)*$`)
+	backupSettings  = text.LazyRegexp(`^BACKUP_TO=[0-9a-z,]+\n(\n|BACKUP_RECORDINGS=[a-z]*\n|PIM_SSH_(PROXY|BROKER)=[ -~]*\n)*$`)
 	lastDestination = text.LazyRegexp(`(?m)^(notify:\n)?  - \{name: \S+, url_credential: notify-[ -~]+\}\n\z`)
 )
 

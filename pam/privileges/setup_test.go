@@ -42,7 +42,7 @@ func TestOurSetupLeavesNoChangesButItsNamesHideNothing(t *testing.T) {
 			appendTo("/etc/shadow", "pim-ssh-backup:!:20000::::::\n", 0o644)
 			appendTo("/etc/group", "pim-ssh-backup:x:996:\n", 0o644)
 			appendTo("/etc/gshadow", "pim-ssh-backup:!::\n", 0o644)
-			appendTo(env, "BACKUP_TO=age1abc\n\n", 0o600)
+			appendTo(env, "BACKUP_TO=age1abc\nBACKUP_RECORDINGS=yes\n\n", 0o600)
 			appendTo("/etc/pim-ssh/notify-chat.url", "https://chat.invalid/secret\n", 0o600)
 			appendTo(dropIn, "[Service]\nLoadCredential=notify-chat:/etc/pim-ssh/notify-chat.url\n", 0o644)
 			appendTo(brokerSettings, "notify:\n  - {name: chat, url_credential: notify-chat, mentions: {bob: \"U1\"}}\n"+
