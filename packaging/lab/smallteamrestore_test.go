@@ -14,18 +14,12 @@ import (
 // brokerFiles are what step 5 of small-team.md copies to the USB stick.
 var brokerFiles = []string{"name", "identity", "ca", "log"}
 
-// backUp follows step 5, in which dave needs root on db1 to copy the broker's keys.
-func (s team) backUp(t *testing.T, follow func()) {
-	grant := s.becomeRoot(t, "db1")
-	follow()
-	s.pim(t, "dave", "cancel", grant).Want(t, 0)
-}
-
 // loseBroker loses db1 twice, each time just after the other admin, carol, has changed the policy. The first change
 // reaches the other hosts, and the second reaches none.
 func (s team) loseBroker(t *testing.T, follow func()) {
 	s.instead = strings.NewReplacer()
-	hosts := strings.Fields(s.As(t, "dave", "sh", "-c", `pim-ssh host list | awk '/enforcing/ && $1 != "db1" {print $1}'`).Want(t, 0).Out)
+	hosts := []string{"web1", "web2"}
+	machines := []string{"web1", web2Machine}
 	commands := s.page.section(t, "If you lose the broker").commands
 	start := slices.IndexFunc(commands, func(c guideCommand) bool { return strings.HasPrefix(c.line, "systemctl enable") })
 	restore := guideSection{commands: commands[:start+1]}
@@ -33,6 +27,7 @@ func (s team) loseBroker(t *testing.T, follow func()) {
 		for _, name := range brokerFiles {
 			s.give(t, "db1#", name, s.Get(t, "desk", "/media/usb/"+name))
 		}
+		s.give(t, "db1#", "recordings.tar", read(t, s.home(t, "dave$")+"/backups/recordings.tar"))
 	}
 	s.sh(t, "db1", "systemctl start pim-ssh-backup.service && tar -C /var/backups/pim-ssh -cf /root/backups.tar .")
 	s.give(t, "dave$", "backups.tar", s.Get(t, "db1", "/root/backups.tar"))
@@ -51,10 +46,13 @@ func (s team) loseBroker(t *testing.T, follow func()) {
 
 	runStep(t, "carol's change reached the hosts", func(t *testing.T) {
 		const countRevisions = "ls /var/lib/pim-ssh/host/policy | wc -l"
-		before := s.sh(t, hosts[0], countRevisions)
+		before := map[string]string{}
+		for _, host := range machines {
+			before[host] = s.sh(t, host, countRevisions)
+		}
 		hash := change(t, "95m")
-		for _, host := range hosts {
-			wait.Within(t, host+" to get the change", time.Minute, func() bool { return s.sh(t, host, countRevisions) != before })
+		for _, host := range machines {
+			wait.Within(t, host+" to get the change", time.Minute, func() bool { return s.sh(t, host, countRevisions) != before[host] })
 		}
 		s.prepareVM(t, "db1")
 		s.follow(t, restore)
@@ -69,14 +67,14 @@ func (s team) loseBroker(t *testing.T, follow func()) {
 	})
 
 	runStep(t, "carol's change reached no host", func(t *testing.T) {
-		for _, host := range hosts {
+		for _, host := range machines {
 			s.sh(t, host, "systemctl stop pim-uplink.socket pim-uplink.service")
 		}
 		hash := change(t, "100m")
 		s.prepareVM(t, "db1")
 		s.As(t, "dave", "rm", "epoch").Want(t, 0)
 		s.after[commands[start].line] = func(t *testing.T) {
-			for _, host := range hosts {
+			for _, host := range machines {
 				s.sh(t, host, "systemctl start pim-uplink.socket")
 			}
 			s.useRole(t, "dave", "staging", "web1")
@@ -94,20 +92,19 @@ func (s team) loseBroker(t *testing.T, follow func()) {
 	runStep(t, "db1 is set up again", s.setUpAgain)
 }
 
-// becomeRoot has dave log in to each host under a new grant, which it returns.
-func (s team) becomeRoot(t *testing.T, hosts ...string) string {
+// becomeRoot has dave log in to each host under a new grant.
+func (s team) becomeRoot(t *testing.T, hosts ...string) {
 	t.Helper()
-	grant := s.grant(t, "dave", "root@"+strings.Join(hosts, ","), "10m", "carol")
+	s.grant(t, "dave", "root@"+strings.Join(hosts, ","), "10m", "carol")
 	for _, host := range hosts {
-		wait.Within(t, "dave's login to "+host, 2*time.Minute, func() bool { return s.ssh(t, "dave", "root@"+host, "true").Code == 0 })
+		s.awaitLogin(t, "dave", "root@"+host)
 	}
-	return grant
 }
 
 // setUpAgain repeats the steps that the page's last paragraph names.
 func (s team) setUpAgain(t *testing.T) {
 	s.instead = strings.NewReplacer("web1 --label env=staging", "db1 --address "+publicAddress, "web1", "db1",
-		"pim-ssh audit keygen", "head -1", "add pim-ssh-backup", "add pim-ssh-backup --lost")
+		"add pim-ssh-backup", "add pim-ssh-backup --lost")
 	s.startChat(t)
 	for _, step := range []int{2, 4, 5} {
 		section := s.page.sections[step]

@@ -44,11 +44,11 @@ roles:
   #   plain_key: true
   #   longest: 8h
 
-  # A few sudo commands, from an account that everybody shares.
+  # A few sudo commands, from a shared account that you create for them. No role should give that account full sudo.
   # restart:
   #   hosts: any
-  #   accounts: [ubuntu]
-  #   sudo_from: ubuntu
+  #   accounts: [ops]
+  #   sudo_from: ops
   #   sudo: [{as: root, commands: [/usr/bin/systemctl restart nginx]}]
   #   eligible: [@admin@]
   #   approvals: none

@@ -1,0 +1,151 @@
+//go:build lab && (medium || slow)
+
+package lab
+
+import (
+	"strings"
+	"testing"
+)
+
+// month is a month of the team's work. Its time is not simulated: grants are cancelled instead of expiring.
+type month struct {
+	team
+	widening  map[string]string // by revision that widens access: the step that signed it
+	emergency string            // the grant's ID
+}
+
+// live runs the month. It types the commands of the page's section on the days on which they are needed.
+func (m *month) live(t *testing.T, _ func()) {
+	messagesBefore := len(m.chat(t))
+	commands := m.page.section(t, "Contractors, leavers and emergencies").commands
+	if len(commands) != 4 {
+		t.Fatalf("the section has %d commands, and this test types 4", len(commands))
+	}
+
+	runStep(t, "three joiners", m.addJoiners)
+	runStep(t, "a contractor", func(t *testing.T) { m.addContractor(t, commands[0]) })
+	runStep(t, "a new VM", m.addVM)
+	runStep(t, "a second laptop", m.addLaptop)
+	runStep(t, "five edits of roles", m.editRoles)
+	runStep(t, "a deploy by key", m.deploy)
+	runStep(t, "Ansible", m.runAnsible)
+	runStep(t, "a rebuilt VM", m.rebuildVM)
+	runStep(t, "a leaver", func(t *testing.T) { m.removeLeaver(t, commands[1]) })
+	runStep(t, "an emergency", func(t *testing.T) { m.handleEmergency(t, commands[2], commands[3]) })
+	m.sh(t, "db1", "systemctl start pim-ssh-backup")
+	m.countAlerts(t, messagesBefore)
+}
+
+// addUser adds a user by their key, with more flags for user add, and has them log in.
+func (m *month) addUser(t *testing.T, admin, user, flags string) {
+	m.give(t, admin+"$", user+".keys", []byte(m.publicKey(t, user)))
+	m.enter(t, admin+"$", "pim-ssh user add "+user+" --keys "+user+".keys "+flags, "pim-ssh login 9f3b27…@203.0.113.5:7443")
+	m.widens(t)
+	m.enter(t, user+"$", "pim-ssh login 9f3b27…@203.0.113.5:7443")
+}
+
+func (m *month) addJoiners(t *testing.T) {
+	m.addUser(t, "dave", "carol", "--group team --admin")
+	m.addUser(t, "carol", "erin", "--group team")
+	m.addUser(t, "dave", "frank", "--group team")
+	m.endGrant(t, "erin", m.useRole(t, "erin", "staging", "web1"))
+	m.pim(t, "erin", "request", "staging@db1", "--why", "not staging").Refused(t)
+}
+
+func (m *month) addContractor(t *testing.T, add guideCommand) {
+	m.give(t, "dave$", "gwen.keys", []byte(m.publicKey(t, "gwen")))
+	add.shows = []string{"pim-ssh login 9f3b27…@203.0.113.5:7443"}
+	m.typeCommand(t, add)
+	m.widens(t)
+	m.enter(t, "gwen$", add.shows[0])
+	m.endGrant(t, "gwen", m.useRole(t, "gwen", "staging", "web1"))
+	m.pim(t, "gwen", "request", "ops@db1", "--why", "not her role").Refused(t)
+}
+
+// enrolWeb2 has carol follow step 2 on a new VM, on which the shared key then stops working.
+func (m *month) enrolWeb2(t *testing.T) {
+	m.prepareVM(t, web2Machine)
+	const withOldKey = "ssh -F none -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null admin@web2 sudo -n true"
+	m.As(t, "mallory", "sh", "-c", withOldKey).Want(t, 0)
+	m.instead = strings.NewReplacer("dave", "carol", "web1#", web2Machine+"#", "web1", "web2")
+	m.follow(t, m.page.section(t, "2. Add your hosts"))
+	m.instead = strings.NewReplacer()
+	m.AwaitSSHD(t, web2Machine)
+	wantWords(t, m.As(t, "mallory", "sh", "-c", withOldKey).Want(t, 255).Err, "Permission denied")
+	m.endGrant(t, "erin", m.useRole(t, "erin", "staging", "web2"))
+}
+
+func (m *month) addVM(t *testing.T) {
+	m.enrolWeb2(t)
+	m.pim(t, "gwen", "request", "staging@web2", "--why", "not her host").Refused(t)
+}
+
+func (m *month) rebuildVM(t *testing.T) {
+	m.awaitScans(t, web2Machine)
+	m.KillMachine(t, web2Machine)
+	m.enter(t, "carol$", "pim-ssh host remove web2 --why rebuilt")
+	m.enrolWeb2(t)
+}
+
+// newComputer creates an account on the desk that has only an SSH key. It returns a function that runs a script there.
+func (m *month) newComputer(t *testing.T, account string) func(script string) {
+	m.sh(t, "desk", "useradd -m -s /bin/bash "+account)
+	run := func(script string) {
+		t.Helper()
+		m.ExecAs(t, "desk", account, "sh", "-ec", script).Want(t, 0)
+	}
+	run("mkdir -m 700 .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519")
+	m.give(t, "dave$", account+".keys", []byte(m.publicKey(t, account)))
+	return run
+}
+
+func (m *month) loginCommand() string {
+	return "pim-ssh login " + m.values["9f3b27…"] + "@" + publicAddress + ":7443 --yes --setup"
+}
+
+func (m *month) addLaptop(t *testing.T) {
+	onLaptop := m.newComputer(t, "laptop")
+	m.enter(t, "dave$", "pim-ssh user add erin --keys laptop.keys", "pim-ssh login 9f3b27…@203.0.113.5:7443")
+	m.widens(t)
+	onLaptop(m.loginCommand() + "; pim-ssh request ops@web2 --why 'my other laptop'; ssh -o BatchMode=yes ops@web2 true")
+}
+
+func (m *month) editRoles(t *testing.T) {
+	const commands = "[/usr/bin/systemctl restart atd, /usr/bin/systemctl restart cron, /usr/bin/systemctl restart nginx]"
+	for _, edit := range []struct {
+		admin, setting string
+		widens         bool
+	}{
+		{"dave", "roles.staging.longest=4h", false},
+		{"carol", "roles.root.default=30m", false},
+		{"dave", "roles.emergency.reason={least: 10}", false},
+		{"carol", "roles.ops.sudo=[{as: root, commands: " + commands + "}]", true},
+		{"dave", "roles.root.longest=6h", true},
+	} {
+		m.enter(t, edit.admin+"$", "pim-ssh policy edit '"+edit.setting+"'")
+		if edit.widens {
+			m.widens(t)
+		}
+	}
+}
+
+// deploy has a job with its own key copy a release and restart a service.
+func (m *month) deploy(t *testing.T) {
+	onRunner := m.newComputer(t, "ci")
+	m.enter(t, "dave$", "pim-ssh user add ci --keys ci.keys --role ops", "pim-ssh login 9f3b27…@203.0.113.5:7443")
+	m.widens(t)
+	onRunner(m.loginCommand() + `; echo 2 >release
+		grant=$(pim-ssh request ops@web1,web2 --why "deploy release 2" --quiet | head -1)
+		for host in web1 web2; do
+			rsync release ops@$host:
+			ssh ops@$host sudo systemctl restart atd
+		done
+		pim-ssh cancel $grant`)
+	m.sh(t, web2Machine, "grep -x 2 /home/ops/release")
+}
+
+func (m *month) removeLeaver(t *testing.T, remove guideCommand) {
+	m.useRole(t, "bob", "staging", "web1")
+	m.typeCommand(t, remove)
+	m.typeCommand(t, guideCommand{prompt: "bob$", line: "ssh -o BatchMode=yes root@web1 true", fails: true})
+}
