@@ -33,6 +33,9 @@ type Grant struct {
 	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // whether the grant allows logins to the holder's personal account
 	Record     policy.Record     `json:"record,omitzero"`      // session recording
 
+	// Command is set if the grant is for this one command. Accounts then has one entry, and the grant gives nothing else.
+	Command string `json:"command,omitzero"`
+
 	Admin statement.Admin `json:"admin,omitzero"` // the duty that an admin role gives; such a grant has no hosts or keys
 
 	// Eligible lists the entries in the current policy that make the holder eligible, with their limits on dates and

@@ -166,6 +166,12 @@ func CheckEligible(doc *policy.Document, req SignedRequest) (policy.Role, error)
 	if len(req.Labels) > 0 && !role.ByLabel {
 		return role, Refuse(Denied, "labels-not-allowed", req.Role)
 	}
+	if req.IsCommand() && !slices.Contains(role.Accounts, req.Command.Account) {
+		return role, Refuse(Denied, "command-account-other", req.Role, req.Command.Account)
+	}
+	if role.CommandsOnly && !req.IsCommand() {
+		return role, Refuse(Denied, "command-required", req.Role)
+	}
 	if err := checkOwnAccount(doc, role, req); err != nil {
 		return role, err
 	}
@@ -194,6 +200,9 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 	doc := c.Current()
 	req := d.Request
 	role := d.Role
+	if req.IsCommand() {
+		role = role.ForCommand(req.Command.Account)
+	}
 	stem := req.Stem()
 
 	// Compute the grant's start and end from the times in the signed messages, never from a clock. A broker therefore
@@ -228,6 +237,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Labels:  req.Labels,
 		Keys:    slices.Clone(req.Keys),
 		Extends: GrantID(req.Extends),
+		Command: req.Command.Text,
 		Asked:   req.Created,
 		SignIn:  req.SignedIn.Among(role.AskerNames()),
 

@@ -94,5 +94,6 @@ const (
 	LeaverAlerts       = 10 // alerts say if a block missed, or a removed user is not blocked
 	ReviewedRevisions  = 10 // a revision that two stewards signed is routine, unless it is grave
 	OneSignOff         = 10 // a review closes the alert about the same thing, and more alerts are routine
+	CommandGrants      = 10 // a request can be for one command
 	OwnAlertDelay      = 10 // removing the other admins does not let a user close their own alert at once
 )

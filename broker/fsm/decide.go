@@ -134,6 +134,9 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 		(t.rules < feature.StatementsOf050 && needsRules8(o.Body)) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
+	if r, is := o.Body.(statement.Request); is && r.IsCommand() && t.rules < feature.CommandGrants {
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.CommandGrants)
+	}
 	if a, is := o.Body.(statement.Acknowledgement); is && a.Own && t.rules < feature.OwnReviews {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 
 	"pim-ssh/broker"
@@ -202,6 +203,9 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 			func(e policy.Eligibility) bool { return e.Covers(name, host.Labels, a.EarliestStart()) }) {
 			return broker.Refuse(broker.Missing, "eligible-elsewhere", a.Person, a.Role, name, a.EarliestStart())
 		}
+		if err := checkRunsCommands(a.Request, name, host.Readiness); err != nil {
+			return err
+		}
 	}
 
 	if err := t.checkDuplicate(a); err != nil {
@@ -217,6 +221,21 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 		return err
 	}
 	return t.checkBrokerDemands(a, role)
+}
+
+// releaseBefore070 matches the versions of pim-hostd that cannot verify a request for a command.
+var releaseBefore070 = regexp.MustCompile(`^0\.[1-6]\.`)
+
+// checkRunsCommands spares the approvers a command that the host has reported it would refuse.
+func checkRunsCommands(r statement.Request, name statement.HostName, reported *broker.Readiness) error {
+	switch {
+	case !r.IsCommand() || reported == nil:
+	case releaseBefore070.MatchString(reported.Version):
+		return broker.Refuse(broker.Denied, "command-host-too-old", name, reported.Version)
+	case reported.Mode == statement.Observing:
+		return broker.Refuse(broker.Denied, "command-host-observes", name)
+	}
+	return nil
 }
 
 // checkBrokerDemands validates an extension, and the conditions that only brokers can check: budget, network, hours,
@@ -255,6 +274,8 @@ func (t *transition) checkExtension(a broker.SignedRequest) error {
 	}
 
 	switch {
+	case r.Body.IsCommand():
+		return broker.Refuse(broker.Invalid, "command-not-extended", id)
 	case r.Body.Role != a.Role:
 		return broker.Refuse(broker.Invalid, "extension-other-role", id, r.Body.Role, a.Role)
 	case a.EarliestStart() > r.Grant.Until:
@@ -289,6 +310,7 @@ type requestKey struct {
 	duration       statement.Seconds
 	reason, ticket string
 	extends        string
+	command        statement.Command
 }
 
 func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
@@ -303,6 +325,7 @@ func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
 		key.reason = r.Reason
 		key.ticket = r.Ticket
 		key.extends = r.Extends
+		key.command = r.Command
 	}
 	return key
 }

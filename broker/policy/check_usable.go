@@ -106,6 +106,18 @@ func (c *checker) checkEmergency(path []string, role Role) {
 	}
 }
 
+func (c *checker) checkCommandsOnly(path []string, role Role) {
+	switch {
+	case !role.CommandsOnly:
+	case role.NeedsNoApproval() || len(role.Active) > 0:
+		c.report(path, "cannot be combined with approvals: none, active or emergency: a command that nobody reads is as good as a shell")
+	case len(role.Accounts) == 0:
+		c.report(path, "requires accounts, because a command runs in one of them")
+	case role.OwnAccount != OwnAccountNone || len(role.Sudo)+len(role.Groups)+len(role.Permit) > 0 || role.ByLabel:
+		c.report(path, "a command gets no own_account, sudo, groups, permit or by_label: move those to a separate role")
+	}
+}
+
 func (c *checker) checkPlainKey(path []string, role Role) {
 	if role.PlainKey && !role.NeedsNoApproval() {
 		c.report(path, "only applies to roles that are granted without approval")

@@ -70,6 +70,21 @@ type Role struct {
 	// ExpectChanges marks a role whose holders are expected to change hosts. The alert for changes left behind
 	// ("residue") is then raised only for dangerous changes. The field needs format version 7.
 	ExpectChanges bool `json:"expect_changes,omitzero"`
+
+	// CommandsOnly allows only requests for one command. The field needs format version 8.
+	CommandsOnly bool `json:"commands_only,omitzero"`
+}
+
+// ForCommand returns the role as it applies to one command: a login to one account, and nothing else.
+func (r Role) ForCommand(account statement.Account) Role {
+	r.Accounts = []statement.Account{account}
+	r.OwnAccount = OwnAccountNone
+	r.Sudo = nil
+	r.SudoFrom = ""
+	r.Groups = nil
+	r.RootEquivalent = false
+	r.Permit = nil
+	return r
 }
 
 // roleField describes how to validate and sort one field of a role. Package policyfile has a row with the same key that
@@ -152,6 +167,8 @@ var roleFields = []roleField{
 		check: func(c *checker, path []string, r Role) { c.checkText(path, r.Description, maxDescription) }},
 
 	{key: "expect_changes", since: 7, used: func(r Role) bool { return r.ExpectChanges }},
+
+	{key: "commands_only", since: 8, used: func(r Role) bool { return r.CommandsOnly }, check: (*checker).checkCommandsOnly},
 }
 
 // OnFinding says what happens to a role's grants on a host that reports a finding: a way to get privileges there

@@ -6,8 +6,13 @@ import (
 )
 
 // RulesFor returns the rules version (see package feature) that the brokers must have reached before they accept a
-// policy in the given format version. Format 4 needs rules version 5, format 5 needs rules version 6, and so on.
-func RulesFor(version int) int { return version + 1 }
+// policy in the given format version. Rules version 9 brought no new format.
+func RulesFor(version int) int {
+	if version >= 8 {
+		return version + 2
+	}
+	return version + 1
+}
 
 // MinVersion returns the oldest policy format version that supports every field that the document uses. Documents are
 // written in that version, so that older brokers and hosts can keep reading the policy until it uses a newer feature.

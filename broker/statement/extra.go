@@ -79,3 +79,20 @@ func NotesIn(r Report) []string {
 
 // LeavesWork reports whether r says that a grant has ended, but that work from it may continue, unrecorded.
 func (r Report) LeavesWork() bool { return r.What == GrantEnded && endExtraOf(r).WorkLeft }
+
+// NotStarted is the exit status of an approved command that the host could not start.
+const NotStarted = -1
+
+// ExitExtra returns the Extra for the SessionClosed report of an approved command.
+func ExitExtra(status int) Extra { return Extra(fmt.Sprintf(`{"exit":%d}`, status)) }
+
+// ExitStatus returns the status of an approved command, if r reports the end of its session and the host knows it.
+func (r Report) ExitStatus() (status int, isKnown bool) {
+	var extra struct {
+		Exit *int `json:"exit"`
+	}
+	if r.What != SessionClosed || json.Unmarshal([]byte(r.Extra), &extra) != nil || extra.Exit == nil {
+		return 0, false
+	}
+	return *extra.Exit, true
+}

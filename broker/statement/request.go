@@ -28,6 +28,8 @@ type Request struct {
 	// Admin is set in a request for an admin role, and names the role's rights. Such a request has no hosts, labels or
 	// keys. It requires rules version 7.
 	Admin Admin `json:"admin,omitzero"`
+	// Command is set in a request for one command. It requires rules version 10.
+	Command Command `json:"command,omitzero"`
 }
 
 func (Request) kind() Kind { return KindRequest }
@@ -45,6 +47,7 @@ func (r Request) check() error {
 		checkSorted("keys", r.Keys, 0, MaxKeys, ParseKey),
 		r.checkExtends(),
 		checkCode("code", r.Code),
+		r.checkCommand(),
 	)
 }
 

@@ -118,7 +118,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 	})
 
 	if err == nil && e.logins {
-		r.Findings = append(r.Findings, doctor.CheckLogins(ctx, p)...)
+		r.Findings = slices.Concat(r.Findings, doctor.CheckLogins(ctx, p), doctor.CheckCommands(ctx, p))
 	}
 	if err == nil && !e.enforcement && !e.trial {
 		if id, err := machineID(); err == nil && storage.IsOfOtherMachine(agentDirPath, id) {

@@ -21,13 +21,14 @@ const help = `pim-record records an SSH session or a sudo run and sends the reco
 
 Usage:
   pim-record login|sudo [--required] [--socket PATH]
+  pim-record command [--socket PATH]
   pim-record --help | --version
 
 Flags:
   --required      refuse or end the session if it cannot be recorded
   --socket PATH   the agent's socket (default: ` + protocol.Socket + `)
 
-sshd and sudo start pim-record for roles that set record, so you do not run it yourself.
+sshd and sudo start pim-record for roles that set record, and for pim-ssh run, so you do not run it yourself.
 
 Examples:
   # See why sessions on this host are not recorded

@@ -38,7 +38,7 @@ const topHelp = `Just-in-time SSH and sudo access: request a role, get approval,
   ssh postgres@db1
 
 Everyday commands:
-  roles, request   see the roles that you are eligible for, and request one
+  request, run     request a role, or one command (to see your roles: roles)
   status, show     see your requests and grants, or one of them in full
   extend, cancel   ask for more time, or end your own request or grant
   sudo, confirm    request a sudo command on a host; confirm it on your computer
@@ -105,7 +105,7 @@ func commands(env *cli.Env) *cobra.Command {
 		lists.SuggestFor = append(lists.SuggestFor, "list", "ls")
 	}
 
-	root.AddCommand(roles, requests.Command(env), status, requests.ShowCommand(env),
+	root.AddCommand(roles, requests.Command(env), requests.RunCommand(env), status, requests.ShowCommand(env),
 		requests.ExtendCommand(env), requests.CancelCommand(env), sudo.Command(env), requests.ConfirmCommand(env),
 		inbox, requests.ApproveCommand(env), requests.DenyCommand(env), requests.ExplainCommand(env), login.Command(env),
 		requests.RevokeCommand(env), block.Command(env), block.UnblockCommand(env),

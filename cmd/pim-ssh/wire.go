@@ -44,8 +44,13 @@ func run(env *cli.Env, args []string) int {
 	root := commandsFor(env, args)
 	root.SetArgs(hostFirst(args))
 	patience := cleanupTime
-	if cmd, _, err := root.Find(args); err == nil && cmd.Name() == "pipeline" {
+	exitCode := cli.ExitCode
+	switch cmd, _, _ := root.Find(args); cmd.Name() { // an unknown command is reported below
+	case "pipeline":
 		patience = requests.PipelineCleanupTime
+	case "run":
+		patience = requests.PipelineCleanupTime
+		exitCode = requests.RunExitCode
 	}
 
 	finished := make(chan error, 1)
@@ -60,7 +65,7 @@ func run(env *cli.Env, args []string) int {
 	if env.Command != "known-hosts" {
 		ssh.WarnIfMoved(env)
 	}
-	return cli.ExitCode(err)
+	return exitCode(err)
 }
 
 // hostFirst reorders the arguments of "pim-ssh ssh" and "pim-ssh access ssh", so that "-p 22 db1" becomes "db1 -p 22".

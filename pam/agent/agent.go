@@ -140,6 +140,8 @@ type Agent struct {
 	progress  progress
 	shortages shortage.Probe
 
+	takingCommand sync.Mutex // one call of TakeCommand at a time
+
 	claimsDue clock.Event // wakes checkClaims
 
 	applying sync.Mutex                    // one call of ApplyPolicy at a time

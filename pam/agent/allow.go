@@ -121,7 +121,7 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 		return wire.Answer{Text: a.reportRefusedCertificate(q, p, g.Stem, err)}
 	}
 
-	s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
+	s := system.Session{Account: statement.Account(q.Account), Record: g.Record, IsCommand: g.Command != ""}
 	err = a.checkRecording(&s)
 	if err != nil && a.IsEnforcing() {
 		// The role requires recording, which this host cannot do now. Accept the certificate anyway: PAM's account
@@ -246,6 +246,11 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 		return deny(err, a.suggestCommand("", account)).under(g.Stem)
 	}
 	session.Record = g.Record
+	if session.IsCommand = g.Command != ""; session.IsCommand {
+		if err := a.checkConfined(a.Snapshot(), account); err != nil {
+			return deny(err, "").under(g.Stem)
+		}
+	}
 	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
 }
 
@@ -261,6 +266,9 @@ func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.
 		return deny(err, "")
 	}
 	g, err := a.awaitLogin(ctx, session.Account, cert)
+	if err == nil && g.Command != "" { // a revision has just taken the account out of the role
+		err = errors.New("a command's grant does not apply to this account")
+	}
 	if err != nil {
 		return deny(err, "pim-ssh status").under(g.Stem)
 	}

@@ -183,7 +183,7 @@ func (a *Agent) moveSessions(stem broker.Stem) error {
 		}
 
 		a.log.Info("moved a session to the unit of the grant that now expires first", "session", s.Name(), "from", s.Stem.Grant(), "to", first.Grant())
-		if err := a.sessions.setUnit(s.N, first); err != nil {
+		if err := a.sessions.update(s.N, func(s *system.Session) { s.Stem = first }); err != nil {
 			return err
 		}
 		from.Child(s.Name()).Remove()

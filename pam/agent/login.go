@@ -71,6 +71,9 @@ func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (le
 	if err := s.Findings.WhyAccountWithheld(account, g.Grant); err != nil {
 		return g, err
 	}
+	if g.Command != "" && !a.IsEnforcing() {
+		return g, errors.New("this host is in observe mode, so it cannot limit a login to one command")
+	}
 	_, err = a.timeLeft(s, g.Grant, finding.Logins)
 	return g, err
 }

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
 )
 
@@ -100,6 +101,9 @@ func (a *Agent) checkRecording(s *system.Session) error {
 
 // recorderOf returns the value of wire.Answer.Record for a session, which is empty if the session is not recorded.
 func recorderOf(s system.Session) string {
+	if s.IsCommand {
+		return wire.RecordCommand
+	}
 	if s.Unrecorded != "" {
 		return ""
 	}
@@ -150,20 +154,9 @@ func (a *Agent) raiseRecording() {
 		if s.Record == before {
 			continue
 		}
-		if err := a.sessions.setRecord(s.N, s.Record, s.Unrecorded); err != nil {
-			a.logUnsavedSession(s, err)
-		}
+		a.updateSession(s, func(saved *system.Session) {
+			saved.Record = s.Record
+			saved.Unrecorded = s.Unrecorded
+		})
 	}
-}
-
-// setRecord updates a session's recording setting after a policy revision, and saves the session.
-func (r *registry) setRecord(n uint64, record policy.Record, unrecorded string) error {
-	r.mu.Lock()
-	if s, known := r.all[n]; known {
-		s.Record = record
-		s.Unrecorded = unrecorded
-		r.all[n] = s
-	}
-	r.mu.Unlock()
-	return r.save(n)
 }

@@ -192,11 +192,11 @@ func (r *registry) save(n uint64) error {
 	return r.space.Use(func() error { return atomicfile.WriteNoSync(filepath.Join(r.dir, s.Name()+".json"), data) })
 }
 
-// setUnit notes that a session was moved to another grant's unit.
-func (r *registry) setUnit(n uint64, stem broker.Stem) error {
+// update changes session n, and saves it.
+func (r *registry) update(n uint64, change func(*system.Session)) error {
 	r.mu.Lock()
 	if s, known := r.all[n]; known {
-		s.Stem = stem
+		change(&s)
 		r.all[n] = s
 	}
 	r.mu.Unlock()

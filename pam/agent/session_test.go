@@ -129,8 +129,8 @@ func TestSessionIsSavedOnlyWhileTheNextAgentNeedsIt(t *testing.T) {
 		"pending": {system.Session{Connected: true}, func(uint64) {}, false, false},
 		"running": {system.Session{Account: "root"}, func(uint64) {}, true, true},
 		"closed":  {system.Session{Account: "root"}, func(n uint64) { r.markClosed(n) }, false, false},
-		"moved":   {system.Session{}, func(n uint64) { h.must(r.setUnit(n, stemForTests)) }, true, false},
-		"removed": {system.Session{}, func(n uint64) { r.remove(n); h.must(r.setUnit(n, stem)) }, false, false},
+		"moved":   {system.Session{}, func(n uint64) { h.must(r.update(n, func(s *system.Session) { s.Stem = stemForTests })) }, true, false},
+		"removed": {system.Session{}, func(n uint64) { r.remove(n); h.must(r.update(n, func(s *system.Session) { s.Stem = stem })) }, false, false},
 	} {
 		c.s.Stem = stem
 		c.s.Process.PID = p.PID

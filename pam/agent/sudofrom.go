@@ -14,14 +14,14 @@ import (
 
 // keepCallersGrants removes other users' grants from live, when sudo runs in a shared account. It identifies the
 // calling user by the grant in whose unit the process runs. It keeps all of that user's grants, because ssh may have
-// logged in with a different grant from the one that sudo needs.
+// logged in with a different grant from the one that sudo needs. An approved command gets none of them.
 func (a *Agent) keepCallersGrants(live []ledger.Grant, p *system.Peer) []ledger.Grant {
 	if !slices.ContainsFunc(live, func(g ledger.Grant) bool { return g.SudoFrom != "" }) {
 		return live
 	}
 	login, inside := a.grantOfProcess(p)
 	return slices.DeleteFunc(live, func(g ledger.Grant) bool {
-		return g.SudoFrom != "" && (!inside || !ledger.SameHolder(g.Grant, login.Grant))
+		return g.SudoFrom != "" && (!inside || login.Command != "" || !ledger.SameHolder(g.Grant, login.Grant))
 	})
 }
 

@@ -81,15 +81,34 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	if len(r.logins) == 0 {
 		return found
 	}
+	return append(found, checkRecorderRunsFirst(ctx, p, r.logins)...)
+}
 
-	for _, s := range p.servers(ctx).Servers {
-		found = append(found, checkRecordedLogins(ctx, s, r.logins)...)
+// CheckCommands finds the accounts in which a login cannot be limited to one command. That needs what recording needs.
+// The findings are only warnings, because nobody may ever request a command on this host.
+func CheckCommands(ctx context.Context, p HostState) (found []Finding) {
+	if p.Unread != nil || len(p.host().Logins) == 0 {
+		return nil
 	}
-	for _, account := range r.logins {
+	for _, f := range checkRecorderRunsFirst(ctx, p, p.host().Logins) {
+		_, cause, _ := strings.Cut(f.What, ": ")
+		warning := finding.New(finding.CommandsRefused, f.Where, "pim-ssh run is refused: "+cause, f.Next)
+		warning.Account = f.Account
+		found = append(found, warning)
+	}
+	return finished(found)
+}
+
+// checkRecorderRunsFirst finds what keeps pim-record from being the first code that a login runs.
+func checkRecorderRunsFirst(ctx context.Context, p HostState, logins []statement.Account) (found []Finding) {
+	for _, s := range p.servers(ctx).Servers {
+		found = append(found, checkRecordedLogins(ctx, s, logins)...)
+	}
+	for _, account := range logins {
 		found = append(found, checkRecordedShell(readLogin(ctx, string(account)))...)
 	}
 	if enforce.SELinuxEnforces() {
-		found = append(found, checkConfinedLogins("/etc/selinux", r.logins)...)
+		found = append(found, checkConfinedLogins("/etc/selinux", logins)...)
 	}
 	found = append(found, checkSSHDEnvironment(p)...)
 	return finding.Distinct(found)

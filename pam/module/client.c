@@ -99,7 +99,8 @@ static bool take_record(const uint8_t **b, size_t *left, struct pim_answer *a)
 		return true;
 	if (!take_field(b, left, word, sizeof word))
 		return false;
-	a->required = strcmp(word, "required") == 0;
+	a->command = strcmp(word, "command") == 0;
+	a->required = a->command || strcmp(word, "required") == 0;
 	a->record = a->required || strcmp(word, "true") == 0;
 	return a->record;
 }

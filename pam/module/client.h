@@ -55,6 +55,7 @@ struct pim_answer {
 	char text[PIM_MAX_ANSWER];
 	bool record;   /* pim-record is to run in the session */
 	bool required; /* recording is mandatory: nothing may run without pim-record */
+	bool command;  /* the login may run only its grant's command; this implies record and required */
 };
 
 /* Writes a question with its length prefix; returns its size, or 0 if it does not fit. */

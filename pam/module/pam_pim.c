@@ -24,6 +24,7 @@
 #include "host.h"
 #include "recorder.h"
 
+#include <errno.h>
 #include <security/pam_ext.h>
 #include <security/pam_modules.h>
 #include <security/pam_modutil.h>
@@ -276,11 +277,27 @@ static bool hide_home(pam_handle_t *pamh)
 	return hidden;
 }
 
+/* Debian's pam_env reads ~/.pam_environment, which could make the shell run other code before an approved command. */
+static bool may_set_environment(pam_handle_t *pamh)
+{
+	const struct passwd *pw = pam_modutil_getpwnam(pamh, item(pamh, PAM_USER));
+	char path[PIM_PATH_SIZE];
+
+	if (!pw || snprintf(path, sizeof path, "%s/.pam_environment", pw->pw_dir) >= (int)sizeof path)
+		return true;
+	if (access(path, F_OK) != 0 && errno == ENOENT)
+		return false;
+	(void)pam_prompt(pamh, PAM_ERROR_MSG, NULL, "pim-ssh: a single command is refused while %s may exist; remove that file", path);
+	return true;
+}
+
 /* Prepares the recording of a session that is allowed. Returns false if it is required and cannot begin. */
 static bool begin_recording(pam_handle_t *pamh, const struct pim_answer *a)
 {
 	bool sudo = kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SUDO;
 
+	if (a->command && may_set_environment(pamh))
+		return false;
 	if (!a->record || (sudo ? pim_start_recorder(pamh, a->required) : hide_home(pamh)))
 		return true;
 	pam_syslog(pamh, LOG_ERR, "cannot record this session%s", a->required ? ", so it is refused" : "");

@@ -4,8 +4,8 @@
  * and exits 0, or prints nothing and exits 1; sshd then refuses the certificate.
  *
  * sshd accepts options before a principal. So the agent's answer is checked again
- * here, and nothing of it but pim-g-<stem> is ever printed. The one option, which
- * makes pim-record the command of a recorded login, is a constant.
+ * here, and nothing of it but pim-g-<stem> is ever printed. The options, which
+ * make pim-record the command of a login, are constants.
  */
 #define _GNU_SOURCE
 #include "client.h"
@@ -52,12 +52,20 @@ static bool ask(const struct pim_question *q, struct pim_answer *a)
 	return false;
 }
 
-#define RECORDER "/usr/lib/pim-ssh/pim-record login"
+#define RECORDER "command=\"/usr/lib/pim-ssh/pim-record"
+
+static const char *options_of(const struct pim_answer *a)
+{
+	if (a->command)
+		return "restrict," RECORDER " command\" ";
+	if (a->required)
+		return RECORDER " login --required\" ";
+	return a->record ? RECORDER " login\" " : "";
+}
 
 int main(int argc, char **argv)
 {
 	struct pim_answer a;
-	const char *option;
 
 	if (argc != 5)
 		return 1;
@@ -66,6 +74,5 @@ int main(int argc, char **argv)
 		return 1;
 	if (!pim_is_grant(a.principal, strlen(a.principal)))
 		return 1;
-	option = a.required ? "command=\"" RECORDER " --required\" " : a.record ? "command=\"" RECORDER "\" " : "";
-	return printf("%s%s\n", option, a.principal) > 0 && fflush(stdout) == 0 ? 0 : 1;
+	return printf("%s%s\n", options_of(&a), a.principal) > 0 && fflush(stdout) == 0 ? 0 : 1;
 }

@@ -150,7 +150,11 @@ func (r *Reporter) SessionOpened(s system.Session) {
 
 // SessionClosed reports that a session is over.
 func (r *Reporter) SessionClosed(s system.Session) {
-	r.Put(sessionReport(statement.SessionClosed, s, r.clock.Now()))
+	report := sessionReport(statement.SessionClosed, s, r.clock.Now())
+	if s.Exit != nil {
+		report.Extra = statement.ExitExtra(*s.Exit)
+	}
+	r.Put(report)
 }
 
 func sessionReport(what statement.ReportWhat, s system.Session, at statement.Time) statement.Report {

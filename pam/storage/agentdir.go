@@ -48,6 +48,7 @@ const (
 	historyDir             = "history"
 	DossierDir             = "dossiers"
 	TombstoneDir           = "tombstones"
+	commandDir             = "commands"
 	ReportDir              = "reports"
 	forkDir                = "fork"             // signed revisions that conflict with this host's revision of the same number
 	keptBranchFile         = "kept-branch.json" // the revision up to which root has confirmed this host's policy history

@@ -119,6 +119,7 @@ func (s *AgentDir) DropRequests(requests []statement.Hash) {
 	s.Sync(DossierDir)
 	for _, request := range requests {
 		s.keepUnsynced(filepath.Join(TombstoneDir, request.String()+".json"), change{isRemoved: true})
+		s.keepUnsynced(commandPath(broker.StemOf(request)), change{isRemoved: true})
 	}
 }
 

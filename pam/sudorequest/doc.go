@@ -4,5 +4,7 @@
 // It chooses the role, reports the request to the brokers, and says when a grant covers the command. It never grants
 // access: the user signs an ordinary request, and sudo checks with the agent again through PAM.
 //
+// Its socket also serves pim-record, which fetches the command of a grant that is for one command (command.go).
+//
 // Read request.go first. codes.go and socket.go limit the load that any account on the host can cause.
 package sudorequest

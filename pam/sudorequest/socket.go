@@ -70,9 +70,16 @@ func (s *Server) answerRequest(t *agent.Conn, active *inflight.Counter[uint32]) 
 	if err != nil {
 		return fmt.Errorf("pid %d: %w", p.PID, err)
 	}
-	question, right := q.(*wire.Ask)
-	if !right {
-		return errors.Join(fmt.Errorf("unexpected query %T", q), wire.WriteAnswer(t, wire.Answer{}))
+	var answer wire.Answer
+	switch q := q.(type) {
+	case *wire.Ask:
+		answer = s.answer(q, p)
+	case *wire.Take:
+		answer = s.answerTake(p)
+	case *wire.Exited:
+		answer = s.answerExited(q, p)
+	default:
+		err = fmt.Errorf("unexpected query %T", q)
 	}
-	return errors.Join(wire.WriteAnswer(t, s.answer(question, p)), t.CloseWrite())
+	return errors.Join(err, wire.WriteAnswer(t, answer), t.CloseWrite())
 }

@@ -30,6 +30,11 @@ type Session struct {
 	Record     policy.Record `json:"record,omitzero"`     // whether the session should be recorded
 	Unrecorded string        `json:"unrecorded,omitzero"` // why a session that should be recorded has no recorder; otherwise ""
 
+	// The next three fields are for a login under a command's grant.
+	IsCommand bool    `json:"command,omitzero"`
+	Launcher  Process `json:"launcher,omitzero"` // the pim-record that took the command
+	Exit      *int    `json:"exit,omitzero"`     // the command's exit status, once it is known
+
 	// Connected means that the PAM module still has the connection open on which it requested the session, and may send
 	// more on it. The session is not removed until that connection closes.
 	Connected bool `json:"-"`

@@ -72,6 +72,7 @@ func (c roleChange) reducesOversight(key string) bool {
 		"record":          before.Record != policy.RecordNone && after.Record != policy.RecordRequired,
 		"on_finding":      before.OnFinding != policy.OnFindingContinue,
 		"on_alert":        len(before.OnAlert) > 0,
+		"commands_only":   before.CommandsOnly,
 		"review":          before.Review != nil,
 
 		// A way around a condition is new or changed.

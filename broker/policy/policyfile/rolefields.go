@@ -307,6 +307,13 @@ var roleFields = []roleField{
 		turnedOff:   "no longer expects changes to hosts",
 		explanation: "only dangerous changes to a host raise an alert",
 	}.field(),
+	roleFlag{
+		key:         "commands_only",
+		value:       func(r *policy.Role) *bool { return &r.CommandsOnly },
+		turnedOn:    "now allows only single commands",
+		turnedOff:   "now allows a shell, and not only single commands" + widening,
+		explanation: "each request is for one command, with pim-ssh run",
+	}.field(),
 }
 
 // These lists keep the order in which earlier releases printed a role's fields. Fields that are not listed come last,

@@ -63,12 +63,16 @@ func WithHint(err error, hint string) error {
 // TimedOut is the error for a timeout while waiting for a request to be answered. The Request field is empty if the
 // command runs on a host, where the request's ID is unknown.
 type TimedOut struct {
-	Request broker.RequestID
-	Hint    string // replaces the default hint, pim-ssh status
-	For     string // describes what the command was waiting for, if that was not an approval
+	Request  broker.RequestID
+	Hint     string // replaces the default hint, pim-ssh status
+	For      string // describes what the command was waiting for, if that was not an approval
+	IsNoWait bool   // the command was told not to wait at all
 }
 
 func (e *TimedOut) Error() string {
+	if e.IsNoWait {
+		return string(e.Request) + " is waiting for approval"
+	}
 	if e.For != "" {
 		return "timed out waiting for " + e.For
 	}

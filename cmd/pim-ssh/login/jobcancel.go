@@ -66,12 +66,20 @@ func listRequests(ctx context.Context, c *cli.Connection) ([]api.RequestView, er
 	return cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 }
 
-// cancelRequest withdraws a pending request or ends its grant. If the request is approved just before the withdrawal
-// arrives, it ends the new grant.
 func cancelRequest(ctx context.Context, c *cli.Connection, view api.RequestView) error {
-	const reason = "the CI job has ended"
-	stem := view.Dossier.Stem()
-	if view.State == api.Pending {
+	isPending := view.State == api.Pending
+	if !isPending && (view.State != api.Approved || view.Dossier.Ended != nil) {
+		return nil
+	}
+	return Cancel(ctx, c, view.Dossier.Stem(), isPending, "the CI job has ended")
+}
+
+// Cancel withdraws a pending request or ends its grant, even after ctx has ended. If the request is approved just before
+// the withdrawal arrives, it ends the new grant.
+func Cancel(ctx context.Context, c *cli.Connection, stem broker.Stem, isPending bool, reason string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	if isPending {
 		_, err := c.End(ctx, statement.End{How: statement.Withdraw, Request: string(stem.Request()), Reason: reason})
 		if err == nil {
 			c.Term.Info("withdrew %s", cli.ShortID(stem.Request()))
@@ -79,12 +87,10 @@ func cancelRequest(ctx context.Context, c *cli.Connection, view api.RequestView)
 		if !isTooLate(err) {
 			return err
 		}
-	} else if view.State != api.Approved || view.Dossier.Ended != nil {
-		return nil
 	}
 
 	_, err := c.End(ctx, statement.End{How: statement.Return, Grant: string(stem.Grant()), Reason: reason})
-	if err == nil {
+	if err == nil && c.Command != "run" { // which adds nothing to the output of a command that worked
 		c.Term.Info("returned %s, without waiting for its hosts to confirm", cli.ShortID(stem.Grant()))
 	}
 	if isTooLate(err) {

@@ -243,20 +243,17 @@ func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Reque
 	return err
 }
 
-func submitRequest(ctx context.Context, c *cli.Connection, body statement.Request, flags requestFlags) error {
-	timeout, err := flags.longestWait(body.Expires.Sub(body.Created))
-	if err != nil {
-		return err
-	}
+// signAndFile adds MFA and a new key for the grant to a request, and submits it.
+func signAndFile(ctx context.Context, c *cli.Connection, body statement.Request,
+	flags requestFlags) (r client.Request, private crypto.Signer, err error) {
 	if body.Code, err = totp.ForRequest(ctx, c, flags.code, body); err != nil {
-		return err
+		return r, nil, err
 	}
 
-	var private crypto.Signer
 	if body.Admin == "" {
 		var key statement.Key
 		if private, key, err = c.NewGrantKey(); err != nil {
-			return err
+			return r, nil, err
 		}
 		body.Keys = []statement.Key{key}
 	}
@@ -267,7 +264,16 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if flags.cleansUp && ctx.Err() == nil {
 		filing = context.WithoutCancel(ctx)
 	}
-	r, err := c.Request(filing, body)
+	r, err = c.Request(filing, body)
+	return r, private, err
+}
+
+func submitRequest(ctx context.Context, c *cli.Connection, body statement.Request, flags requestFlags) error {
+	timeout, err := flags.longestWait(body.Expires.Sub(body.Created))
+	if err != nil {
+		return err
+	}
+	r, private, err := signAndFile(ctx, c, body, flags)
 	if err != nil {
 		return err
 	}
@@ -309,7 +315,7 @@ func findPending(ctx context.Context, c *cli.Connection, body statement.Request)
 
 func requestsTheSame(a, b statement.Request) bool {
 	return a.Role == b.Role && slices.Equal(a.Hosts, b.Hosts) && maps.Equal(a.Labels, b.Labels) && a.At == b.At &&
-		a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket && a.Extends == b.Extends
+		a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket && a.Extends == b.Extends && a.Command == b.Command
 }
 
 // resume waits for a request that is pending already.

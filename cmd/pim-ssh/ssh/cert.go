@@ -110,6 +110,9 @@ func Collect(ctx context.Context, c *cli.Connection,
 	if r.Admin != "" {
 		return nil, "", broker.Refuse(broker.Denied, "certificate-for-admin", r.GrantID(), r.Role)
 	}
+	if r.IsCommand() {
+		return nil, "", cli.Denied("repeat the pim-ssh run that requested it", "%s is for one command", cli.ShortID(r.GrantID()))
+	}
 
 	if certificate, where := c.Grants.Certificate(*r.Grant); where == keys.InAgent {
 		learnHostsOf(ctx, c, *r.Grant)

@@ -191,7 +191,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	now := c.Clock()
 	here := slices.DeleteFunc(live, func(r client.Request) bool {
 		phase := r.Grant.Phase(now)
-		return !covers(*r.Grant, host) || (phase != broker.PhaseActive && phase != broker.PhaseWaiting)
+		return r.IsCommand() || !covers(*r.Grant, host) || (phase != broker.PhaseActive && phase != broker.PhaseWaiting)
 	})
 
 	if account == "" {
@@ -301,7 +301,7 @@ func emergencyHint(c *cli.Connection, host client.Host, account statement.Accoun
 // emergency role.
 func roleFor(c *cli.Connection, host client.Host, account statement.Account) statement.RoleName {
 	for _, name := range rolesOpening(c, host, account) {
-		if !c.Policy().Roles[name].Emergency && IsEligibleOn(c, name, host) {
+		if role := c.Policy().Roles[name]; !role.Emergency && !role.CommandsOnly && IsEligibleOn(c, name, host) {
 			return name
 		}
 	}

@@ -236,10 +236,12 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 	}
 	c.LearnHosts(ctx)
 
-	roles := rolesOpening(c, host, account)
+	roles := slices.DeleteFunc(rolesOpening(c, host, account), func(name statement.RoleName) bool {
+		return c.Policy().Roles[name].CommandsOnly
+	})
 	pending, err := FindPending(ctx, c, func(r client.Request) bool {
 		selected := policy.Selector{Names: r.Hosts, Labels: r.Labels}.Selects(host.Token.Name, host.Token.Labels)
-		return selected && r.At <= c.Clock() && slices.Contains(roles, r.Role)
+		return selected && !r.IsCommand() && r.At <= c.Clock() && slices.Contains(roles, r.Role)
 	})
 	if err != nil {
 		return identity{}, err

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
@@ -140,17 +141,32 @@ func (a *attempt) offlineIdentity(entry hostEntry, account statement.Account) (_
 
 // onlineIdentity fetches the host and the user's grants from the brokers.
 func (a *attempt) onlineIdentity(ctx context.Context, entry hostEntry, account statement.Account) (identity, error) {
-	enrolled, err := a.fetchHosts(ctx, time.Minute, entry.names...)
+	err := a.allowQuestions(ctx)
+	if err == nil {
+		err = a.update(ctx, time.Minute)
+	}
+	if err == nil {
+		a.host, err = entry.fetch(ctx, a.Connection)
+	}
 	if err != nil {
 		return identity{}, err
 	}
-	for _, name := range entry.names {
-		if a.host, err = cli.FindHost(enrolled, name); err == nil {
-			return collectIdentity(ctx, a.Connection, a.host, account)
+	return collectIdentity(ctx, a.Connection, a.host, account)
+}
+
+// fetch asks the brokers for the enrolled host that the entry means.
+func (e hostEntry) fetch(ctx context.Context, c *cli.Connection) (client.Host, error) {
+	found, err := c.FindHosts(ctx, api.HostFilter{AnswersTo: e.names})
+	if err != nil {
+		return client.Host{}, err
+	}
+	for _, name := range e.names {
+		if host, err := cli.FindHost(found.Hosts, name); err == nil {
+			return host, nil
 		}
 	}
-	asked := entry.names[0]
-	return identity{}, cmp.Or(a.CheckNotRemoved(asked), cli.NotEnrolled(asked, a.SimilarHosts(ctx, asked)))
+	asked := e.names[0]
+	return client.Host{}, cmp.Or(c.CheckNotRemoved(asked), cli.NotEnrolled(asked, c.SimilarHosts(ctx, asked)))
 }
 
 // hostEntry is what the user's own ssh_config and options say about a destination.

@@ -94,7 +94,7 @@ func (g Grant) EndedEarly() bool {
 // after g expires, because g may be the middle link in a series of extensions.
 func (g Grant) IsExtensionOf(earlier broker.Grant, host broker.Host) bool {
 	isValid := g.Refused == nil && !g.EndedEarly()
-	isSameAccess := SameHolder(g.Grant, earlier) && g.Role == earlier.Role
+	isSameAccess := SameHolder(g.Grant, earlier) && g.Role == earlier.Role && g.Command == "" && earlier.Command == ""
 	continuesWindow := g.From <= earlier.Until && g.Until > earlier.Until
 	return isValid && g.Extends == earlier.ID && isSameAccess && continuesWindow &&
 		hostverify.CheckHost(g.Grant, host) == nil

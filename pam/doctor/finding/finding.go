@@ -67,8 +67,8 @@ const (
 	// Connection means a problem that the brokers notice without a report, such as a host that cannot reach them. The
 	// host cannot do its work, but nobody gains a privilege.
 	Connection Kind = "connection"
-	// Warning means that the host cannot tell whether the problem gives anyone access. Only `pim-hostd doctor` checks
-	// for such problems, and they do not make it fail.
+	// Warning means that the host cannot tell whether the problem matters. It is not reported to the brokers, and does
+	// not make `pim-hostd doctor` fail.
 	Warning Kind = "warning"
 )
 
@@ -87,6 +87,7 @@ const (
 
 	RecordedLogins Part = "recorded_logins" // logins under roles with record: required
 	RecordedSudo   Part = "recorded_sudo"   // sudo under roles with "record: required"
+	Commands       Part = "commands"        // logins under a grant for one command
 )
 
 // Parts is a set of kinds of access, such as "logins sudo". It is a space-separated string rather than a slice, so that

@@ -33,6 +33,7 @@ const (
 	BrokersUnheard        ID = "brokers_unheard"
 	ClockSkew             ID = "clock_skew"
 	ClockUnsynchronised   ID = "clock_unsynchronised"
+	CommandsRefused       ID = "commands_refused"
 	CloudAgent            ID = "cloud_agent"
 	ConsoleClosed         ID = "console_closed"
 	ConsoleMode           ID = "console_mode"

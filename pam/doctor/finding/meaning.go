@@ -95,6 +95,8 @@ func meaning(id ID, about Subject) (Kind, Part) {
 
 	case CloudAgent:
 		return Warning, ""
+	case CommandsRefused:
+		return Warning, Commands
 
 	case SettingsUnread:
 		return Unread, ""

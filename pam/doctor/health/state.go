@@ -74,7 +74,7 @@ func (m *Monitor) assess() assessment {
 	}
 	// Leave out the findings that host.yaml accepts. They are reported separately; see AcceptedPrivileges.
 	now.checked = slices.DeleteFunc(slices.Concat(s.Findings.All, rest), func(f finding.Finding) bool {
-		return f.Accepted
+		return f.Accepted || f.Kind == finding.Warning
 	})
 	now.findings = effectsOf(s, slices.Concat(now.checked, m.c.Agent.OwnFindings(), CheckSkew(s.Skew)))
 	return now

@@ -20,11 +20,16 @@ type Answer struct {
 	Session string
 	RunAs   string // the space-separated accounts that commands may run as; set only if Session is set
 	Text    string // one line for the user, "" for none; the module does not print control characters
-	// Record is "true" or "required" if an allowed session is to be recorded. The field is encoded last, and omitted
-	// when empty. A PAM module that does not support recording rejects an answer with this extra field, but still
+	// Record is "true" or "required" if an allowed session is to be recorded, and RecordCommand if it may run only one
+	// command. The field is encoded last, and omitted when empty.
+	//
+	// A PAM module that does not support recording rejects an answer with this extra field, but still
 	// understands all other answers.
 	Record string
 }
+
+// RecordCommand is the value of Answer.Record for a login under a command's grant.
+const RecordCommand = "command"
 
 const allowed = 1 // every other verdict byte denies
 
@@ -69,7 +74,7 @@ func DecodeAnswer(b []byte) (Answer, error) {
 	}
 	if len(r.b) > 0 {
 		a.Record = r.field()
-		if a.Record != "true" && a.Record != "required" {
+		if a.Record != "true" && a.Record != "required" && a.Record != RecordCommand {
 			return Answer{}, fmt.Errorf("answer: %w", errLong)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 // maxQuestion is the largest value of a question's length prefix, in bytes.
 const maxQuestion = 16384
 
-// Question is one of Account, Open, Begun, Close, Principals, Status or Ask.
+// Question is one of Account, Open, Begun, Close, Principals, Status, Ask, Take or Exited.
 type Question interface {
 	kind() byte
 	fields() []*string
@@ -83,6 +83,15 @@ type Ask struct {
 	Code    string // the confirmation code from the previous answer, so that polling does not create a new code
 }
 
+// Take asks for the approved command of the caller's session. Only pim-record sends it.
+//
+// If the command may run, Answer.Text is the command. Answer.Record is then "true" if it is to be recorded, and
+// Answer.Seconds is 1 if that is required. In a refusal, Answer.Seconds is 1 if the command was started before.
+type Take struct{}
+
+// Exited gives the exit status of the command that the caller took, in decimal.
+type Exited struct{ Status string }
+
 func (*Account) kind() byte    { return 'A' }
 func (*Open) kind() byte       { return 'O' }
 func (*Begun) kind() byte      { return 'B' }
@@ -90,6 +99,8 @@ func (*Close) kind() byte      { return 'C' }
 func (*Principals) kind() byte { return 'P' }
 func (*Status) kind() byte     { return 'S' }
 func (*Ask) kind() byte        { return 'R' }
+func (*Take) kind() byte       { return 'T' }
+func (*Exited) kind() byte     { return 'X' }
 
 func (q *Account) fields() []*string {
 	return []*string{&q.Service, &q.User, &q.RUser, &q.RHost}
@@ -115,6 +126,10 @@ func (q *Ask) fields() []*string {
 	return []*string{&q.User, &q.As, &q.Command, &q.Role, &q.For, &q.Why, &q.Code}
 }
 
+func (*Take) fields() []*string { return nil }
+
+func (q *Exited) fields() []*string { return []*string{&q.Status} }
+
 // blank returns an empty question of a kind, or nil for an unknown kind.
 func blank(kind byte) Question {
 	switch kind {
@@ -132,6 +147,10 @@ func blank(kind byte) Question {
 		return &Status{}
 	case 'R':
 		return &Ask{}
+	case 'T':
+		return &Take{}
+	case 'X':
+		return &Exited{}
 	}
 	return nil
 }

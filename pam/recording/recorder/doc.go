@@ -7,4 +7,5 @@
 // Read launch.c first. It runs before main in every program that imports this package, and handles the case that the
 // recorder cannot start. login.go records SSH logins, for which sshd runs pim-record as a forced command. sudo.go and
 // sudostreams.go record sudo runs, for which pam_pim.so starts it. stream.go has the code that both share.
+// command.go runs the one command of a grant, with or without a recording.
 package recorder

@@ -49,9 +49,12 @@ static struct pim_arguments parse(int argc, char **argv)
 	struct pim_arguments a = { .socket = PIM_RECORD_SOCKET };
 	int option;
 
-	if (argc < 2 || (strcmp(argv[1], "login") != 0 && strcmp(argv[1], "sudo") != 0))
+	if (argc < 2)
 		return a;
 	a.sudo = strcmp(argv[1], "sudo") == 0;
+	a.command = strcmp(argv[1], "command") == 0;
+	if (!a.sudo && !a.command && strcmp(argv[1], "login") != 0)
+		return a;
 
 	opterr = 0;
 	while ((option = getopt_long_only(argc - 1, argv + 1, "+", options, NULL)) != -1) {
@@ -165,6 +168,10 @@ static _Noreturn void exec_unrecorded(void)
 
 static _Noreturn void continue_or_refuse(void)
 {
+	if (pim_arguments.command) {
+		dprintf(STDERR_FILENO, "pim-ssh: the command did not run, because pim-record cannot start; %s\n", cause);
+		_exit(PIM_EXIT_FAILED);
+	}
 	if (!pim_arguments.required)
 		exec_unrecorded();
 	dprintf(STDERR_FILENO, "pim-ssh: refused: the role requires session recording, and pim-record cannot start; %s\n", cause);
@@ -228,7 +235,7 @@ static _Noreturn void follow(int states, const struct termios *modes)
 		(void)tcsetattr(STDERR_FILENO, TCSANOW, modes);
 	if (last[0] != PIM_NOT_STARTED) {
 		dprintf(STDERR_FILENO, "pim-ssh: session ended: pim-record was killed or has crashed; log in again\n");
-		_exit(PIM_EXIT_FAILED);
+		_exit(pim_arguments.command ? PIM_EXIT_UNKNOWN : PIM_EXIT_FAILED);
 	}
 	if (last_signal)
 		die_by(last_signal);

@@ -52,7 +52,7 @@ type options struct {
 	required bool
 }
 
-// Run records the login or the sudo run that the program's arguments name, and returns the program's exit code. If the
+// Run records the login or the sudo run, or runs the approved command, that the program's arguments name, and returns the program's exit code. If the
 // arguments are not valid, it does nothing and returns false.
 func Run() (code int, isValid bool) {
 	arguments := C.pim_arguments
@@ -63,6 +63,10 @@ func Run() (code int, isValid bool) {
 	reserveThreads(o.required)
 	if arguments.sudo {
 		return recordSudo(o), true
+	}
+	if arguments.command {
+		tellLauncher(stateExited, runCommand(o))
+		return 0, true
 	}
 	recordLogin(o) // the launcher, not this process, passes on the session's exit status
 	return 0, true

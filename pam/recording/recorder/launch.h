@@ -22,10 +22,13 @@ enum pim_state {
 /* The exit code for the recorder's own failures. env(1) and timeout(1) use the same one. */
 enum { PIM_EXIT_FAILED = 125 };
 
+/* For an approved command, 125 promises that it did not run. This is statement.ExitUnknown. */
+enum { PIM_EXIT_UNKNOWN = 255 };
+
 #define PIM_RECORD_SOCKET "/run/pim-ssh/record.sock"
 
 struct pim_arguments {
-	bool valid, sudo, required;
+	bool valid, sudo, command, required;
 	const char *socket;
 };
 

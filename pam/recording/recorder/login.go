@@ -70,11 +70,6 @@ func recordLogin(o options) {
 // It returns the command's exit status. An error means that the command either never started or was ended early.
 func (l *login) record(o options) (syscall.WaitStatus, error) {
 	restoreEnvironment()
-	// Become a subreaper, so that daemons are reparented to the recorder instead of init. If a process no longer
-	// descends from its recorder, the agent assumes that it is not being recorded.
-	// If this fails, the agent may mistake recorded daemons for unrecorded ones.
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-
 	begin := recording.Begin{Command: l.command}
 	run := l.runOnPipes
 	if term.IsTerminal(stdin) {
@@ -95,6 +90,15 @@ func (l *login) record(o options) (syscall.WaitStatus, error) {
 		begin.Transfer = t.kind
 		run = func() (syscall.WaitStatus, error) { return l.runTransfer(t) }
 	}
+	return l.recordRun(o, begin, run)
+}
+
+// recordRun starts a recording, and then calls run.
+func (l *login) recordRun(o options, begin recording.Begin, run func() (syscall.WaitStatus, error)) (syscall.WaitStatus, error) {
+	// Become a subreaper, so that daemons are reparented to the recorder instead of init. If a process no longer
+	// descends from its recorder, the agent assumes that it is not being recorded.
+	// If this fails, the agent may mistake recorded daemons for unrecorded ones.
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 	var err error
 	if l.sender, err = o.start(false, begin); err != nil {

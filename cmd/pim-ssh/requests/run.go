@@ -1,0 +1,256 @@
+package requests
+
+import (
+	"cmp"
+	"context"
+	"crypto"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/rogpeppe/go-internal/lockedfile"
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/login"
+	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+const runExample = "pim-ssh run root@db1 --why INC-42 -- 'journalctl -u shop --since -1h | tail -50'"
+
+// RunCommand is pim-ssh run.
+func RunCommand(env *cli.Env) *cobra.Command {
+	var flags requestFlags
+	var role string
+	cmd := &cobra.Command{
+		Use:   "run ACCOUNT@HOST -- COMMAND",
+		Short: "request one command, and run it once it is approved",
+		Long: "Approvers sign the exact text, and the host runs only that: once, with /bin/sh, and without a\n" +
+			"terminal or input. The text stays in the audit log, so put no secret in it.\n\n" +
+			"The exit code is the command's. 125 means that it did not run, so a retry is safe; a command's own\n" +
+			"125 becomes 126. After 255, it may have run. If you stop waiting with --timeout or --no-wait, repeat\n" +
+			"the same target and text to resume. Ctrl-C cancels the request, or ends the command.",
+		Example: "  " + runExample,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
+				return cli.Usage(runExample, "run takes a target, then --, and then the command")
+			}
+			flags.prompts = env.MayAsk()
+			return runOnce(cmd.Context(), env, args[0], strings.Join(args[1:], " "), statement.RoleName(role), flags)
+		},
+	}
+	flags.register(cmd)
+	cmd.Flags().Lookup("no-wait").Usage = "do not wait for a decision; repeat the command later"
+	cmd.Flags().StringVar(&role, "role", "", "the `ROLE` to request (default: the one that needs the fewest approvals)")
+	return cmd
+}
+
+// RunExitCode returns the exit code of pim-ssh run, for which every failure of our own means that nothing ran.
+func RunExitCode(err error) int {
+	if failed, is := errors.AsType[*cli.CommandFailed](err); is {
+		return failed.Code
+	}
+	if err != nil {
+		return statement.ExitNotRun
+	}
+	return 0
+}
+
+func runOnce(ctx context.Context, env *cli.Env, login, text string, role statement.RoleName, flags requestFlags) error {
+	if err := statement.CheckCommandText(text); err != nil {
+		return cli.Usage("put it in a script on the host, and run that", "approvers must be able to read the command, and %v", err)
+	}
+	if flags.reason == "" && !flags.prompts {
+		return cli.Usage(runExample, "a reason is required; approvers read it before they decide")
+	}
+	ctx, stop := untilCancelled(ctx)
+	defer stop()
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	target, err := ssh.FindTarget(ctx, c, login)
+	if err != nil {
+		return err
+	}
+
+	run := commandRun{c: c, target: target, command: statement.Command{Account: target.Account, Text: text}, flags: flags}
+	unlock, err := run.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := run.request(ctx, role); err != nil {
+		return err
+	}
+
+	err = run.awaitAndRun(ctx)
+	if late, is := errors.AsType[*cli.TimedOut](err); is {
+		late.Hint = "to keep waiting, repeat this command; to give up: pim-ssh cancel " + cli.ShortID(run.filed.ID())
+	} else if broker.KindOf(err) != broker.Unavailable {
+		run.end(ctx)
+	}
+	return err
+}
+
+// commandRun is one call of pim-ssh run.
+type commandRun struct {
+	c       *cli.Connection
+	target  ssh.Target
+	command statement.Command
+	flags   requestFlags
+	filed   client.Request
+	private crypto.Signer // the key that the request names; nil if an earlier call made the request
+}
+
+// lock makes identical calls on this computer take turns. Otherwise one would resume the other's request, and end its
+// command.
+func (r *commandRun) lock(ctx context.Context) (unlock func(), err error) {
+	dir, err := r.c.RuntimeDir()
+	if err != nil {
+		return nil, err
+	}
+	name := statement.HashOf([]byte(string(r.command.Account) + "@" + string(r.target.Host.Token.Name) + " " + r.command.Text))
+	locked := make(chan func(), 1)
+	go func() {
+		unlock, err := lockedfile.MutexAt(filepath.Join(dir, "run-"+name.String()[:16]+".lock")).Lock()
+		if err != nil { // some file systems have no locks; the host still runs each approved command only once
+			unlock = func() {}
+		}
+		locked <- unlock
+	}()
+
+	timeout, err := r.flags.longestWait(statement.Day)
+	if err != nil {
+		return nil, err
+	}
+	waiting, cancel := context.WithTimeoutCause(ctx, timeout, &cli.TimedOut{For: "another pim-ssh run of the same command"})
+	defer cancel()
+	select {
+	case unlock = <-locked:
+		return unlock, nil
+	case <-waiting.Done():
+		return nil, context.Cause(waiting)
+	}
+}
+
+// request finds the user's open request for the same command, or makes one.
+func (r *commandRun) request(ctx context.Context, role statement.RoleName) error {
+	c := r.c
+	hosts := []statement.HostName{r.target.Host.Token.Name}
+	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
+	if err != nil {
+		return err
+	}
+	for _, view := range views {
+		if view.Dossier.Ended != nil {
+			continue
+		}
+		same, err := c.VerifyView(view)
+		if err == nil && same.Command == r.command && slices.Equal(same.Hosts, hosts) && cmp.Or(role, same.Role) == same.Role &&
+			c.Owns(same) && c.CanCertify(same) && requestview.IsOpen(same, c.Clock()) && same.Invalid == nil {
+			c.Term.Info("resuming %s", currentID(same))
+			r.filed = same
+			return nil
+		}
+	}
+
+	if role, err = r.chooseRole(ctx, role); err != nil {
+		return err
+	}
+	if err := cmp.Or(signInToBeEligible(ctx, c, role, r.flags), CheckEligible(c, role)); err != nil {
+		return err
+	}
+	body, err := newRequest(c, r.flags, role, hosts)
+	if err != nil {
+		return err
+	}
+	body.Command = r.command
+	if body, err = finishDraft(ctx, c, body, map[statement.HostName]client.Host{hosts[0]: r.target.Host}, r.flags); err != nil {
+		return err
+	}
+	if body, err = signInToAsk(ctx, c, body); err != nil {
+		return err
+	}
+
+	r.flags.cleansUp = true
+	if r.filed, r.private, err = signAndFile(ctx, c, body, r.flags); err == nil && len(r.filed.Needs) > 0 {
+		c.Term.Info("requested one command as %s on %s; to approve it, an approver runs:\n  pim-ssh approve %s", r.command.Account,
+			hosts[0], cli.ShortID(r.filed.ID()))
+		printMissing(c, r.filed)
+	}
+	return err
+}
+
+// chooseRole picks a role as plain ssh does. Without a terminal, that is the one that needs the fewest approvals.
+func (r *commandRun) chooseRole(ctx context.Context, named statement.RoleName) (statement.RoleName, error) {
+	if named != "" {
+		return named, nil
+	}
+	roles := slices.DeleteFunc(r.target.Roles, func(name statement.RoleName) bool {
+		return !ssh.IsEligibleOn(r.c, name, r.target.Host) && !ssoMayMakeEligible(r.c, name)
+	})
+	switch {
+	case len(roles) > 0 && r.flags.prompts && term.IsTerminal(r.c.Stderr):
+		return chooseRole(ctx, r.c, roles, nil)
+	case len(roles) == 0 || r.c.Policy().Roles[roles[0]].Emergency:
+		return "", cli.Missing("pim-ssh roles; an emergency role needs --role", "none of your roles gives the account %s on %s",
+			r.command.Account, r.target.Host.Token.Name)
+	}
+	return roles[0], nil
+}
+
+func (r *commandRun) awaitAndRun(ctx context.Context) error {
+	c := r.c
+	late := &cli.TimedOut{Request: r.filed.ID()}
+	if r.flags.noWait && r.filed.State(c.Clock()) == api.Pending && len(r.filed.Needs) > 0 {
+		late.IsNoWait = true
+		return late
+	}
+	timeout, err := r.flags.longestWait(statement.Day)
+	if err != nil {
+		return err
+	}
+	waiting, cancel := context.WithTimeoutCause(ctx, timeout, late)
+	defer cancel()
+	printed := 0
+	granted, err := c.Wait(waiting, r.filed, func(pending client.Request) { printed = printApprovals(c, pending, printed) })
+	if err != nil {
+		return err
+	}
+	r.filed = granted
+
+	if r.private == nil {
+		if r.private, _, err = c.NewGrantKey(); err != nil {
+			return err
+		}
+	}
+	key, err := statement.KeyOfPublic(r.private.Public())
+	if err != nil {
+		return err
+	}
+	certificate, err := c.Certificate(ctx, &granted, key)
+	if err != nil {
+		return err
+	}
+
+	code, err := ssh.RunCommand(ctx, c, r.target, r.private, certificate)
+	if err != nil || code == 0 {
+		return err
+	}
+	return &cli.CommandFailed{Name: "the command", Code: code}
+}
+
+// end withdraws the request or returns the grant, also after Ctrl-C.
+func (r *commandRun) end(ctx context.Context) {
+	if err := login.Cancel(ctx, r.c, r.filed.Dossier.Stem(), r.filed.Grant == nil, "pim-ssh run has ended"); err != nil {
+		r.c.Term.Warn("%s is still open: %s; try: pim-ssh cancel %[1]s", currentID(r.filed), err)
+	}
+}

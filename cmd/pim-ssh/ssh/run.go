@@ -1,0 +1,128 @@
+package ssh
+
+import (
+	"bufio"
+	"context"
+	"crypto"
+	"encoding/pem"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+)
+
+// Target is the account and host in which pim-ssh run runs a command.
+type Target struct {
+	Account statement.Account
+	Host    client.Host
+	Roles   []statement.RoleName // the roles that give the account, those that need the fewest approvals first
+	entry   hostEntry
+}
+
+// FindTarget resolves ACCOUNT@HOST as ssh would.
+func FindTarget(ctx context.Context, c *cli.Connection, login string) (t Target, err error) {
+	account, name := splitLogin(login)
+	if t.Account, err = statement.ParseAccount(account); err != nil {
+		return t, cli.Usage("pim-ssh run root@db1 …", "the target must be ACCOUNT@HOST: %v", err)
+	}
+	t.entry = hostEntryOf(ctx, name, nil)
+	if t.Host, err = t.entry.fetch(ctx, c); err != nil {
+		return t, err
+	}
+	t.Roles = slices.DeleteFunc(rolesOpening(c, t.Host, t.Account), func(name statement.RoleName) bool {
+		return !slices.Contains(c.Policy().Roles[name].Accounts, t.Account)
+	})
+	return t, nil
+}
+
+// RunCommand logs in with a command's grant, and passes on the command's output. It returns the exit status as
+// pim-record gives it. An error means that the command did not run.
+//
+// The key is kept in a directory of its own, so that plain ssh and the ssh-agent never see it.
+func RunCommand(ctx context.Context, c *cli.Connection, t Target, private crypto.Signer, certificate *ssh.Certificate) (int, error) {
+	runtime, err := c.RuntimeDir()
+	if err != nil {
+		return 0, err
+	}
+	dir, err := os.MkdirTemp(runtime, "run-")
+	if err != nil {
+		return 0, err
+	}
+	defer os.RemoveAll(dir)
+
+	block, err := ssh.MarshalPrivateKey(private, "")
+	if err != nil {
+		return 0, err
+	}
+	id := identity{key: filepath.Join(dir, "key")}
+	hostKeys, err := logins{dir, c.Env}.writeHostKeyFile(t.Host)
+	if err := errors.Join(err, os.WriteFile(id.key, pem.EncodeToMemory(block), 0o600),
+		os.WriteFile(id.key+keys.CertificateSuffix, ssh.MarshalAuthorizedKey(certificate), 0o600)); err != nil {
+		return 0, err
+	}
+
+	// A shared connection would run under another grant, and the host allows no forwarding and no terminal.
+	options := append(id.options(), "IgnoreUnknown KnownHostsCommand,StdinNull", "KnownHostsCommand none", "StdinNull no",
+		"ControlPath none", "ClearAllForwardings yes", "ForwardAgent no", "ForwardX11 no", "RequestTTY no", "RemoteCommand none",
+		"AddKeysToAgent no", "PreferredAuthentications publickey")
+	cmd := exec.CommandContext(ctx, "ssh", append(sshArguments(t.entry, t.Host, t.Account, "GlobalKnownHostsFile "+hostKeys, options),
+		"false")...) // the host ignores this command
+	cmd.Env = append(os.Environ(), preparedSSH+"="+strconv.Itoa(os.Getpid()))
+	cmd.Stderr = c.Stderr
+	cmd.WaitDelay = time.Second
+	return startWhenReady(cmd, c.Stdout)
+}
+
+// startWhenReady runs ssh, and tells pim-record to start the command once it is ready; see statement.CommandReady.
+func startWhenReady(cmd *exec.Cmd, stdout io.Writer) (int, error) {
+	in, errIn := cmd.StdinPipe()
+	out, errOut := cmd.StdoutPipe()
+	if err := errors.Join(errIn, errOut, cmd.Start()); err != nil {
+		return 0, cli.Missing("install the OpenSSH client; on Debian: apt install openssh-client", "cannot run ssh: %v", err)
+	}
+
+	output := bufio.NewReader(out)
+	isReady := awaitReady(output, cmd.Stderr)
+	if isReady {
+		_, _ = io.WriteString(in, statement.CommandStart) // if this fails, so does ssh
+	}
+	in.Close()
+	_, err := output.WriteTo(stdout)
+	out.Close()
+	_ = cmd.Wait() // only the exit code matters
+
+	switch code := cmd.ProcessState.ExitCode(); {
+	case !isReady || code == statement.ExitNotRun:
+		return 0, cli.Denied("pim-ssh explain", "the host did not start the command")
+	case code < 0 || err != nil:
+		return statement.ExitUnknown, nil
+	default:
+		return code, nil
+	}
+}
+
+// awaitReady reads up to pim-record's first line. What comes before it, such as a reason for refusing the login, is not
+// the command's output.
+func awaitReady(output *bufio.Reader, stderr io.Writer) bool {
+	for {
+		line, err := output.ReadSlice('\n')
+		if string(line) == statement.CommandReady {
+			return true
+		}
+		_, _ = stderr.Write(line)
+		if err != nil && err != bufio.ErrBufferFull {
+			return false
+		}
+	}
+}

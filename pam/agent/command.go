@@ -1,0 +1,85 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system"
+)
+
+// A login under a command's grant can run only pim-record, which asks the agent for the command. Several ssh commands
+// on a shared connection are one login to PAM, so it is here that the command is limited to one run.
+
+// checkConfined refuses a command's grant if the login might run something else. Whatever lets a login escape
+// recording also lets it escape that limit.
+func (a *Agent) checkConfined(s ledger.Snapshot, account statement.Account) error {
+	for _, f := range s.Findings.All {
+		if f.SpoilsRecording(finding.RecordedLogins, account) || f.SpoilsRecording(finding.Commands, account) {
+			return fmt.Errorf("this host cannot limit a login to one command: %w", ledger.FindingError{Finding: f})
+		}
+	}
+	return nil
+}
+
+// ErrCommandTaken means that a grant's command was started before.
+var ErrCommandTaken = errors.New("the command of this grant has already been started, and runs only once")
+
+// TakeCommand gives a session's approved command to the first process that asks, and reports isNew. That process may
+// ask again, in case it lost the answer.
+func (a *Agent) TakeCommand(p *system.Peer) (s system.Session, text string, isNew bool, err error) {
+	a.takingCommand.Lock()
+	defer a.takingCommand.Unlock()
+	s, g, launcher, err := a.commandSessionOf(p)
+	if err != nil {
+		return s, "", false, err
+	}
+	if s.Launcher == launcher {
+		return s, g.Command, false, nil
+	}
+
+	if _, err := a.timeLeft(a.Snapshot(), g.Grant, finding.Logins); err != nil {
+		return s, "", false, err
+	}
+	isFirst, err := a.config.AgentDir.MarkCommandTaken(g.Stem)
+	if err != nil {
+		return s, "", false, fmt.Errorf("cannot save that the command has started: %w", err)
+	}
+	if !isFirst {
+		return s, "", false, ErrCommandTaken
+	}
+	a.updateSession(s, func(s *system.Session) { s.Launcher = launcher })
+	return s, g.Command, true, nil
+}
+
+// NoteExit keeps a command's exit status for the report of its session's end. Only the process that took the command
+// may give it.
+func (a *Agent) NoteExit(p *system.Peer, status int) error {
+	s, _, launcher, err := a.commandSessionOf(p)
+	if err != nil || s.Launcher != launcher {
+		return errors.Join(err, errors.New("this process did not start the command"))
+	}
+	a.updateSession(s, func(s *system.Session) { s.Exit = &status })
+	return nil
+}
+
+func (a *Agent) commandSessionOf(p *system.Peer) (s system.Session, g ledger.Grant, process system.Process, err error) {
+	g, isInside := a.grantOfProcess(p)
+	if s, err = a.SessionOf(p); err != nil {
+		return s, g, process, err
+	}
+	if !isInside || g.Command == "" || !s.IsCommand || !slices.Contains(s.Grants, g.Stem) {
+		return s, g, process, errors.New("this session does not belong to a command's grant")
+	}
+	process, err = p.Process()
+	return s, g, process, err
+}
+
+func (a *Agent) updateSession(s system.Session, change func(*system.Session)) {
+	if err := a.sessions.update(s.N, change); err != nil {
+		a.logUnsavedSession(s, err)
+	}
+}
