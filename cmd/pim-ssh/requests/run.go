@@ -52,15 +52,13 @@ func RunCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// RunExitCode returns the exit code of pim-ssh run, for which every failure of our own means that nothing ran.
+// RunExitCode returns the exit code of pim-ssh run, for which every failure of our own, apart from Ctrl-C, means
+// that nothing ran.
 func RunExitCode(err error) int {
-	if failed, is := errors.AsType[*cli.CommandFailed](err); is {
-		return failed.Code
+	if err == nil || errors.As(err, new(*cli.CommandFailed)) || errors.As(err, new(*cli.Interrupted)) {
+		return cli.ExitCode(err)
 	}
-	if err != nil {
-		return statement.ExitNotRun
-	}
-	return 0
+	return statement.ExitNotRun
 }
 
 func runOnce(ctx context.Context, env *cli.Env, login, text string, role statement.RoleName, flags requestFlags) error {

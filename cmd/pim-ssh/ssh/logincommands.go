@@ -31,7 +31,7 @@ func LoginCommands(env *cli.Env, g broker.Grant, hosts []statement.HostName) []s
 // SuggestLogins prints an example ssh command for using an active grant. It writes to stderr, and only if the user is
 // at a terminal.
 func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
-	if c.Term.Columns() == 0 || c.JSON() || g.Admin != "" || g.Phase(c.Clock()) != broker.PhaseActive {
+	if c.Term.Columns() == 0 || c.JSON() || g.Admin != "" || g.Command != "" || g.Phase(c.Clock()) != broker.PhaseActive {
 		return
 	}
 

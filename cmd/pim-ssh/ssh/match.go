@@ -112,7 +112,7 @@ func match(ctx context.Context, env *cli.Env, d destination, request Requester) 
 // login. It returns cli.ErrNo if ssh needs no options from us, for example because the host is not enrolled.
 func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requester) error {
 	caller := findCaller()
-	if isAccessSSH(env, caller.pid) {
+	if isPrepared(env, caller.pid, d) {
 		return cli.ErrNo
 	}
 

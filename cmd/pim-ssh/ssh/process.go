@@ -49,10 +49,13 @@ const askingSSH = "PIM_SSH_ASKING_SSH"
 
 // preparedSSH is an environment variable that "pim-ssh access ssh" sets to the PID of the ssh that it runs. That ssh
 // already has its options, so pim-ssh match skips it. A simple on/off value would not do, because a second ssh that is
-// started for a ProxyJump still needs pim-ssh match.
+// started for a ProxyJump still needs pim-ssh match. pim-ssh run cannot know the PID, and gives ACCOUNT@ADDRESS.
 const preparedSSH = "PIM_SSH_PREPARED_SSH"
 
-func isAccessSSH(env *cli.Env, pid int) bool { return env.Getenv(preparedSSH) == strconv.Itoa(pid) }
+func isPrepared(env *cli.Env, pid int, d destination) bool {
+	value := env.Getenv(preparedSSH)
+	return value == strconv.Itoa(pid) || strings.EqualFold(value, string(d.account)+"@"+d.host)
+}
 
 // askSSH runs ssh -G, and returns the settings that ssh would use for the given arguments. pim-ssh match is disabled
 // for that run, so the options that it would add are left out.

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -78,7 +77,7 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, private crypto
 		"AddKeysToAgent no", "PreferredAuthentications publickey")
 	cmd := exec.CommandContext(ctx, "ssh", append(sshArguments(t.entry, t.Host, t.Account, "GlobalKnownHostsFile "+hostKeys, options),
 		"false")...) // the host ignores this command
-	cmd.Env = append(os.Environ(), preparedSSH+"="+strconv.Itoa(os.Getpid()))
+	cmd.Env = append(os.Environ(), preparedSSH+"="+string(t.Account)+"@"+t.entry.addressOf(t.Host))
 	cmd.Stderr = c.Stderr
 	cmd.WaitDelay = time.Second
 	return startWhenReady(cmd, c.Stdout)

@@ -215,15 +215,21 @@ func (e hostEntry) account(ctx context.Context, options []string) string {
 	return e.user
 }
 
+// addressOf returns the address that ssh should connect to, without a port.
+func (e hostEntry) addressOf(host client.Host) string {
+	address, _ := cli.HostAddress(host)
+	if e.hostName != string(host.Token.Name) {
+		return cmp.Or(e.hostName, address)
+	}
+	return address
+}
+
 // sshArguments returns the arguments that give ssh the host's address, its keys and the credentials to offer. Order
 // matters, because ssh uses the first value of each option.
 func sshArguments(entry hostEntry, host client.Host, account statement.Account, knownHosts string, offer []string) []string {
-	address, port := cli.HostAddress(host)
-	if entry.hostName != string(host.Token.Name) {
-		address = cmp.Or(entry.hostName, address)
-	}
+	_, port := cli.HostAddress(host)
 	options := slices.Concat([]string{knownHosts}, strictHostKeys, offer, []string{"UserKnownHostsFile /dev/null",
-		"GlobalKnownHostsFile /dev/null", "HostKeyAlias " + string(host.Token.Name), "HostName " + address})
+		"GlobalKnownHostsFile /dev/null", "HostKeyAlias " + string(host.Token.Name), "HostName " + entry.addressOf(host)})
 
 	var args []string
 	for _, option := range options {
