@@ -129,7 +129,7 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 	}
 
 	caller := findCaller()
-	if isAccessSSH(env, caller.pid) {
+	if isPrepared(env, caller.pid, d) {
 		return cli.ErrNo
 	}
 
