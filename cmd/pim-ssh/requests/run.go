@@ -5,9 +5,11 @@ import (
 	"context"
 	"crypto"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rogpeppe/go-internal/lockedfile"
 	"github.com/spf13/cobra"
@@ -68,6 +70,14 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 	if flags.reason == "" && !flags.prompts {
 		return cli.Usage(runExample, "a reason is required; approvers read it before they decide")
 	}
+	if env.JSON() {
+		return cli.Usage("pim-ssh status --json", "run has no JSON, because its output is the command's")
+	}
+	timeout, err := flags.longestWait(statement.Day)
+	if err != nil {
+		return err
+	}
+
 	ctx, stop := untilCancelled(ctx)
 	defer stop()
 	c, err := env.Connect(ctx)
@@ -79,7 +89,8 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 		return err
 	}
 
-	run := commandRun{c: c, target: target, command: statement.Command{Account: target.Account, Text: text}, flags: flags}
+	run := commandRun{c: c, target: target, command: statement.Command{Account: target.Account, Text: text}, flags: flags,
+		timeout: timeout}
 	unlock, err := run.lock(ctx)
 	if err != nil {
 		return err
@@ -104,6 +115,7 @@ type commandRun struct {
 	target  ssh.Target
 	command statement.Command
 	flags   requestFlags
+	timeout time.Duration
 	filed   client.Request
 	private crypto.Signer // the key that the request names; nil if an earlier call made the request
 }
@@ -117,25 +129,43 @@ func (r *commandRun) lock(ctx context.Context) (unlock func(), err error) {
 	}
 	name := statement.HashOf([]byte(string(r.command.Account) + "@" + string(r.target.Host.Token.Name) + " " + r.command.Text))
 	locked := make(chan func(), 1)
-	go func() {
-		unlock, err := lockedfile.MutexAt(filepath.Join(dir, "run-"+name.String()[:16]+".lock")).Lock()
-		if err != nil { // some file systems have no locks; the host still runs each approved command only once
-			unlock = func() {}
-		}
-		locked <- unlock
-	}()
+	go func() { locked <- lockFile(filepath.Join(dir, "run-"+name.String()[:16]+".lock")) }()
 
-	timeout, err := r.flags.longestWait(statement.Day)
-	if err != nil {
-		return nil, err
-	}
-	waiting, cancel := context.WithTimeoutCause(ctx, timeout, &cli.TimedOut{For: "another pim-ssh run of the same command"})
+	const other = "another pim-ssh run of the same command"
+	waiting, cancel := context.WithTimeoutCause(ctx, r.timeout, &cli.TimedOut{For: other})
 	defer cancel()
-	select {
-	case unlock = <-locked:
-		return unlock, nil
-	case <-waiting.Done():
-		return nil, context.Cause(waiting)
+	slow := time.After(time.Second)
+	for {
+		select {
+		case unlock = <-locked:
+			return unlock, nil
+		case <-waiting.Done():
+			return nil, context.Cause(waiting)
+		case <-slow:
+			if r.flags.noWait {
+				return nil, cli.Denied("repeat this command later", "%s has not ended", other)
+			}
+			r.c.Term.Info("waiting for %s", other)
+		}
+	}
+}
+
+// lockFile waits for a lock, whose file exists only while it is held.
+func lockFile(path string) (unlock func()) {
+	for {
+		file, err := lockedfile.Create(path)
+		if err != nil { // some file systems have no locks; the host still runs each approved command only once
+			return func() {}
+		}
+		held, _ := file.Stat()
+		named, _ := os.Stat(path)
+		if os.SameFile(held, named) { // otherwise the previous holder has removed it
+			return func() {
+				os.Remove(path)
+				file.Close()
+			}
+		}
+		file.Close()
 	}
 }
 
@@ -212,11 +242,7 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 		late.IsNoWait = true
 		return late
 	}
-	timeout, err := r.flags.longestWait(statement.Day)
-	if err != nil {
-		return err
-	}
-	waiting, cancel := context.WithTimeoutCause(ctx, timeout, late)
+	waiting, cancel := context.WithTimeoutCause(ctx, r.timeout, late)
 	defer cancel()
 	printed := 0
 	granted, err := c.Wait(waiting, r.filed, func(pending client.Request) { printed = printApprovals(c, pending, printed) })
@@ -239,11 +265,14 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 		return err
 	}
 
-	code, err := ssh.RunCommand(ctx, c, r.target, r.private, certificate)
+	code, err := ssh.RunCommand(ctx, c, r.target, granted.GrantID(), r.private, certificate)
 	if err != nil || code == 0 {
 		return err
 	}
-	return &cli.CommandFailed{Name: "the command", Code: code}
+	if code == statement.ExitUnknown {
+		c.Term.Warn("the command may have run; to find out: pim-ssh show %s", currentID(granted))
+	}
+	return errors.Join(cli.ErrNo, &cli.CommandFailed{Code: code}) // as with ssh, only the command explains its failure
 }
 
 // end withdraws the request or returns the grant, also after Ctrl-C.

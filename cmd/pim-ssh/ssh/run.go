@@ -2,6 +2,7 @@ package ssh
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto"
 	"encoding/pem"
@@ -15,6 +16,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -49,15 +51,14 @@ func FindTarget(ctx context.Context, c *cli.Connection, login string) (t Target,
 // pim-record gives it. An error means that the command did not run.
 //
 // The key is kept in a directory of its own, so that plain ssh and the ssh-agent never see it.
-func RunCommand(ctx context.Context, c *cli.Connection, t Target, private crypto.Signer, certificate *ssh.Certificate) (int, error) {
+func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.GrantID, private crypto.Signer,
+	certificate *ssh.Certificate) (int, error) {
 	runtime, err := c.RuntimeDir()
 	if err != nil {
 		return 0, err
 	}
-	dir, err := os.MkdirTemp(runtime, "run-")
-	if err != nil {
-		return 0, err
-	}
+	dir := filepath.Join(runtime, "run-"+string(grant))
+	wasKilled := os.IsExist(os.Mkdir(dir, 0o700)) // other errors show when the key is written
 	defer os.RemoveAll(dir)
 
 	block, err := ssh.MarshalPrivateKey(private, "")
@@ -72,7 +73,7 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, private crypto
 	}
 
 	// A shared connection would run under another grant, and the host allows no forwarding and no terminal.
-	options := append(id.options(), "IgnoreUnknown KnownHostsCommand,StdinNull", "KnownHostsCommand none", "StdinNull no",
+	options := append(id.options(), "IgnoreUnknown *", "KnownHostsCommand none", "StdinNull no", "ForkAfterAuthentication no", "SessionType default",
 		"ControlPath none", "ClearAllForwardings yes", "ForwardAgent no", "ForwardX11 no", "RequestTTY no", "RemoteCommand none",
 		"AddKeysToAgent no", "PreferredAuthentications publickey")
 	cmd := exec.CommandContext(ctx, "ssh", append(sshArguments(t.entry, t.Host, t.Account, "GlobalKnownHostsFile "+hostKeys, options),
@@ -80,7 +81,11 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, private crypto
 	cmd.Env = append(os.Environ(), preparedSSH+"="+string(t.Account)+"@"+t.entry.addressOf(t.Host))
 	cmd.Stderr = c.Stderr
 	cmd.WaitDelay = time.Second
-	return startWhenReady(cmd, c.Stdout)
+	code, err := startWhenReady(cmd, c.Stdout)
+	if err != nil && wasKilled { // an earlier call may have started the command
+		return statement.ExitUnknown, nil
+	}
+	return code, err
 }
 
 // startWhenReady runs ssh, and tells pim-record to start the command once it is ready; see statement.CommandReady.
@@ -116,7 +121,7 @@ func startWhenReady(cmd *exec.Cmd, stdout io.Writer) (int, error) {
 func awaitReady(output *bufio.Reader, stderr io.Writer) bool {
 	for {
 		line, err := output.ReadSlice('\n')
-		if string(line) == statement.CommandReady {
+		if bytes.HasSuffix(line, []byte(statement.CommandReady)) {
 			return true
 		}
 		_, _ = stderr.Write(line)
