@@ -41,7 +41,10 @@ var limitsQuestion = question{
 		"they let the system's DHCP client outlive a grant",
 	}, {
 		[]string{"cmd/pim-record.main"},
-		"it starts as root in a recorded sudo run",
+		"it starts as root in a recorded sudo run, and runs an approved command",
+	}, {
+		[]string{"pam/agent.recorderOf", "pam/sudorequest.Server.answerTake"},
+		"they limit a login under a command's grant to that command, and to one run",
 	}},
 	assumed: []claim{{
 		append(in("pam/agent/", "open.go", "end.go", "extend.go", "recover.go"), "pam/expiry/", "pam/expiry/backstop.sh"),
@@ -89,7 +92,7 @@ var setupQuestion = question{
 		"they configure sshd, sudo and PAM to trust our CA and to ask the agent, and undo that. They also disable cron, " +
 			"at and user managers, whose processes would outlive a window",
 	}, {
-		[]string{"cmd/pim-hostd.runDoctor"},
+		[]string{"cmd/pim-hostd.runDoctor", "pam/doctor.CheckCommands"},
 		"the agent runs it to find an sshd, sudo or PAM that lets our certificates or rules give more than a grant says",
 	}},
 	assumed: []claim{{
