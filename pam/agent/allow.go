@@ -124,7 +124,7 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	s := system.Session{Account: statement.Account(q.Account), Record: g.Record, IsCommand: g.Command != ""}
 	err = a.checkRecording(&s)
 	if err != nil && a.IsEnforcing() {
-		// The role requires recording, which this host cannot do now. Accept the certificate anyway: PAM's account
+		// This host cannot record the login or limit it to its command. Accept the certificate anyway: PAM's account
 		// phase will refuse the login, and can tell the user why. But report the refusal here, because only the
 		// certificate identifies the user, and that phase does not see it.
 		a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
@@ -163,12 +163,16 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 		for _, g := range grants {
 			left, err := a.timeLeft(s, g.Grant, finding.Logins)
 			if err == nil {
-				err = a.checkRecording(&system.Session{Account: account, Record: g.Record})
+				err = a.checkRecording(&system.Session{Account: account, Record: g.Record, IsCommand: g.Command != ""})
 			}
 			if err == nil {
-				return verdict{allow: true, left: left, grant: g.Stem}
+				// If the login can only be for a command, the module makes its own check now, while it can still say why.
+				mayBeShell := slices.ContainsFunc(grants, func(g ledger.Grant) bool { return g.Command == "" })
+				return verdict{allow: true, left: left, grant: g.Stem, started: system.Session{IsCommand: !mayBeShell}}
 			}
-			if !errors.Is(why, errNotOpen) { // never overwrite errNotOpen, which makes retryWhenOpen wait and retry
+			// Never overwrite errNotOpen, which makes retryWhenOpen wait and retry. A refused command is also more
+			// relevant than the end of an earlier one.
+			if !errors.Is(why, errNotOpen) && !errors.Is(why, errNotConfined) {
 				why = err
 			}
 		}
@@ -246,11 +250,7 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 		return deny(err, a.suggestCommand("", account)).under(g.Stem)
 	}
 	session.Record = g.Record
-	if session.IsCommand = g.Command != ""; session.IsCommand {
-		if err := a.checkConfined(a.Snapshot(), account); err != nil {
-			return deny(err, "").under(g.Stem)
-		}
-	}
+	session.IsCommand = g.Command != ""
 	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
 }
 

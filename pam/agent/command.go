@@ -1,11 +1,11 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/system"
@@ -14,12 +14,17 @@ import (
 // A login under a command's grant can run only pim-record, which asks the agent for the command. Several ssh commands
 // on a shared connection are one login to PAM, so it is here that the command is limited to one run.
 
-// checkConfined refuses a command's grant if the login might run something else. Whatever lets a login escape
+var errNotConfined = errors.New("this host cannot limit a login to one command")
+
+// checkConfined refuses a command's session if the login might run something else. Whatever lets a login escape
 // recording also lets it escape that limit.
-func (a *Agent) checkConfined(s ledger.Snapshot, account statement.Account) error {
-	for _, f := range s.Findings.All {
-		if f.SpoilsRecording(finding.RecordedLogins, account) || f.SpoilsRecording(finding.Commands, account) {
-			return fmt.Errorf("this host cannot limit a login to one command: %w", ledger.FindingError{Finding: f})
+func (a *Agent) checkConfined(s system.Session) error {
+	if !s.IsCommand {
+		return nil
+	}
+	for _, f := range a.Snapshot().Findings.All {
+		if f.SpoilsRecording(finding.RecordedLogins, s.Account) || f.SpoilsRecording(finding.Commands, s.Account) {
+			return fmt.Errorf("%w: %s", errNotConfined, f.What)
 		}
 	}
 	return nil
@@ -41,7 +46,11 @@ func (a *Agent) TakeCommand(p *system.Peer) (s system.Session, text string, isNe
 		return s, g.Command, false, nil
 	}
 
-	if _, err := a.timeLeft(a.Snapshot(), g.Grant, finding.Logins); err != nil {
+	err = a.retryWhenOpen(context.Background(), func() error { // the agent may have just restarted
+		_, err := a.timeLeft(a.Snapshot(), g.Grant, finding.Logins)
+		return err
+	})
+	if err != nil {
 		return s, "", false, err
 	}
 	isFirst, err := a.config.AgentDir.MarkCommandTaken(g.Stem)

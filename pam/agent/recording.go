@@ -73,10 +73,10 @@ var errCannotRecord = errors.New("the role requires session recording, and this 
 
 // checkRecording refuses a session if its role requires recording and this host cannot record it completely. If
 // recording is optional and pim-record cannot start, it sets s.Unrecorded. The session then runs without pim-record,
-// instead of failing.
+// instead of failing. A single command always needs pim-record.
 func (a *Agent) checkRecording(s *system.Session) error {
-	if s.Record == policy.RecordNone {
-		return nil
+	if err := a.checkConfined(*s); err != nil || s.Record == policy.RecordNone {
+		return err
 	}
 
 	part := finding.RecordedLogins

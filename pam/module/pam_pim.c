@@ -296,8 +296,6 @@ static bool begin_recording(pam_handle_t *pamh, const struct pim_answer *a)
 {
 	bool sudo = kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SUDO;
 
-	if (a->command && may_set_environment(pamh))
-		return false;
 	if (!a->record || (sudo ? pim_start_recorder(pamh, a->required) : hide_home(pamh)))
 		return true;
 	pam_syslog(pamh, LOG_ERR, "cannot record this session%s", a->required ? ", so it is refused" : "");
@@ -341,7 +339,7 @@ static int decide(pam_handle_t *pamh, const struct settings *s, char kind, bool 
 	if (!yes && (early ? !needs_grant(pamh, s) : pim_observing(s->state)))
 		return PAM_SUCCESS;
 	show_text(pamh, &a, flags);
-	if (!yes)
+	if (!yes || (a.command && may_set_environment(pamh)))
 		return PAM_PERM_DENIED;
 	if (kind != 'O' || begin_recording(pamh, &a) || pim_observing(s->state))
 		return PAM_SUCCESS;

@@ -85,7 +85,7 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.G
 	if err != nil && wasKilled { // an earlier call may have started the command
 		return statement.ExitUnknown, nil
 	}
-	return code, err
+	return code, cli.WithHint(err, "pim-ssh show "+cli.ShortID(grant))
 }
 
 // startWhenReady runs ssh, and tells pim-record to start the command once it is ready; see statement.CommandReady.
@@ -108,7 +108,7 @@ func startWhenReady(cmd *exec.Cmd, stdout io.Writer) (int, error) {
 
 	switch code := cmd.ProcessState.ExitCode(); {
 	case !isReady || code == statement.ExitNotRun:
-		return 0, cli.Denied("pim-ssh explain", "the host did not start the command")
+		return 0, cli.Denied("", "the host did not start the command")
 	case code < 0 || err != nil:
 		return statement.ExitUnknown, nil
 	default:
