@@ -83,6 +83,8 @@ func TestPrincipalsPrintsOnlyWhatTheAgentAllows(t *testing.T) {
 		{"an allowance", "principals=postgres", printed},
 		{"a recorded login", "answer=recorded principals=postgres", command + `" ` + principal + "; ok"},
 		{"a required recording", "answer=required principals=postgres", command + ` --required" ` + principal + "; ok"},
+		{"one command", "answer=command principals=postgres",
+			`ask P; restrict,command="/usr/lib/pim-ssh/pim-record command" ` + principal + "; ok"},
 		{"a refusal", "answer=denied-principal principals=postgres", "ask P; denied"},
 		{"no grant's principal", "answer=another-principal principals=postgres", "ask P; denied"},
 		{"an answer for sudo", "answer=session principals=postgres", "ask P; denied"},

@@ -41,6 +41,16 @@ func TestLauncherEndsAsTheSessionDid(t *testing.T) {
 	})
 }
 
+func TestLauncherOfACommandNeverFallsBackToAShell(t *testing.T) {
+	const recorder, notRun = "login recorder; ", "pim-ssh: the command did not run,; exit 125"
+	run(t, loginHost+" SSH_ORIGINAL_COMMAND:=id", []scenario{
+		{"no process", "fail=fork launch=command", notRun},
+		{"a crash before the start", "launch=command", recorder + notRun},
+		{"a crash after the command may have run", "states=10 launch=command", recorder + "pim-ssh: session ended:; exit 255"},
+		{"an exit code", "states=10,20,37 launch=command", recorder + "closes 0; closes 1; exit 7"},
+	})
+}
+
 func TestLoginWithoutARecorderIsMarkedOrRefused(t *testing.T) {
 	var scenarios []scenario
 	for _, fault := range []string{"pipe2", "fork", "dup3:1", "dup3:2", "open", "dup2"} {

@@ -68,6 +68,7 @@ var answers = map[string]wire.Answer{
 	"denied-session":     {Session: session, RunAs: "root alice"},
 	"recorded":           {Allow: true, Principal: principal, Record: "true"},
 	"required":           {Allow: true, Principal: principal, Record: "required"},
+	"command":            {Allow: true, Principal: principal, Record: wire.RecordCommand},
 	"required-session":   {Allow: true, Session: session, RunAs: "alice", Record: "required"},
 	"opening":            {Seconds: 1},
 	"denied-principal":   {Principal: principal},

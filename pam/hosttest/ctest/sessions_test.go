@@ -127,6 +127,18 @@ func TestRecordedLoginsHideTheHomeDirectory(t *testing.T) {
 		{"the home is not replaced", "fail=pam_putenv:2 open", "ask O; " + real + failed},
 		{"recording is optional", "answer=recorded fail=asprintf open", "ask O; log cannot record this session; ok"},
 		{"the host observes", observing + "fail=asprintf open", "ask O; log; ok"},
+		{"one command", "answer=command open", "ask O; " + real + hidden + "ok"},
+	})
+}
+
+func TestCommandIsRefusedWhilePAMEnvironmentMayExist(t *testing.T) {
+	const why = "error pim-ssh: a single command is refused while /pg/.pam_environment may; "
+	run(t, "user=postgres answer=command", []scenario{
+		{"it exists", "/pg/.pam_environment= open", "ask O; " + why + "exit 1"},
+		{"in the account phase, whose message the user sees", "/pg/.pam_environment= account", "ask A; " + why + "denied"},
+		{"the home cannot be read", "/pg= open", "ask O; " + why + "exit 1"},
+		{"an unknown account", "user=ghost open", "ask O; exit 1"},
+		{"a recorded shell", "answer=required /pg/.pam_environment= open", "ask O; PIM_SSH_HOME=/pg; HOME=/proc/pim-ssh-no-home; ok"},
 	})
 }
 

@@ -64,6 +64,8 @@ func TestPrincipalsPrintsOnePrincipalOrNothing(t *testing.T) {
 		"a recorded login":         {recorded(principal, "true"), sshdArgs, `command="` + configfiles.RecorderProgram + ` login" ` + principal + "\n"},
 		"one that must be": {recorded(principal, "required"), sshdArgs,
 			`command="` + configfiles.RecorderProgram + ` login --required" ` + principal + "\n"},
+		"one command": {recorded(principal, wire.RecordCommand), sshdArgs,
+			`restrict,command="` + configfiles.RecorderProgram + ` command" ` + principal + "\n"},
 		"a recorded one without a principal": {recorded("root", "true"), sshdArgs, ""},
 		"an unknown way to record":           {recorded(principal, `"; id`), sshdArgs, ""},
 		"one that did not open":              {afterAskingAgain(denying), sshdArgs, ""},

@@ -98,6 +98,8 @@ static void question(const struct row *r)
 
 static const char *record_of(const struct pim_answer *a)
 {
+	if (a->command && a->required && a->record)
+		return "command";
 	return a->required ? "required" : a->record ? "true" : "";
 }
 
