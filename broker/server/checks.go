@@ -65,6 +65,7 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	q.hook.Role = asked.Role
 	q.hook.Hosts = asked.Hosts
 	q.hook.Labels = asked.Labels
+	q.hook.Command = asked.Command
 	q.findSeed(state, body, signer, max(state.Now(), s.now()))
 	return q
 }

@@ -61,6 +61,19 @@ func newHookedBroker(t *testing.T, changes ...func(*policy.Role)) *hookedBroker 
 
 func (h *hookedBroker) setAnswer(words string) { h.answer.Store(&words) }
 
+func TestHookGetsTheCommand(t *testing.T) {
+	h := newHookedBroker(t, func(r *policy.Role) { r.Factors = policy.Factors{} })
+	h.setAnswer(`"verdict":"allow"`)
+	command := statement.Command{Account: "deploy", Text: "uptime"}
+	ask := h.deployment.Ask("alice", "web-deploy", "web1", 600, h.deployment.Keys["alice"], func(r *statement.Request) { r.Command = command })
+	for _, proof := range []statement.Proof{ask, h.deployment.Approve("bob", ask, nil)} {
+		h.mustSubmit(proof)
+		if last := h.last.Load(); last.Statement.Hash() != proof.Hash() || last.Command != command {
+			t.Errorf("the hook was asked %+v", *last)
+		}
+	}
+}
+
 // TestHookRefusesOrDemandsApprovals has the hook refuse a request and a decision, and demand one more approval.
 func TestHookRefusesOrDemandsApprovals(t *testing.T) {
 	h := newHookedBroker(t)

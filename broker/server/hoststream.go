@@ -138,7 +138,7 @@ func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frame
 	for _, r := range requests {
 		wasStopped := r.State == broker.StateExpired && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke
 		switch {
-		case r.Grant != nil && h.needsGrant(state, r):
+		case r.Grant != nil && h.needsGrant(state, r) && !isTooNew(r.Body, h.knownRules):
 			frames = append(frames, api.Frame{Dossier: &r.Dossier})
 		case wasStopped || r.State == broker.StateWithdrawn || r.State == broker.StateDenied:
 			frames = append(frames, api.Frame{Ended: endedOf(r)})
@@ -282,7 +282,7 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 
 	switch ev.(type) {
 	case *event.GrantOpened, *event.CertificateIssued:
-		return api.Frame{Dossier: &r.Dossier}, true
+		return api.Frame{Dossier: &r.Dossier}, !isTooNew(r.Body, h.knownRules)
 	}
 	return api.Frame{Ended: endedOf(r)}, true
 }

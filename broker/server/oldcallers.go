@@ -5,8 +5,12 @@ import (
 	"reflect"
 	"strconv"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // knownRules returns the newest rules version that the client says it supports. It returns 0 for release 0.1.0, which
@@ -17,6 +21,16 @@ func knownRules(r *http.Request) int {
 		return 0
 	}
 	return rules
+}
+
+// isTooNew reports whether a program that supports these rules would call the request unverifiable.
+func isTooNew(r statement.Request, rules int) bool {
+	return r.IsCommand() && rules < feature.CommandGrants
+}
+
+// isProofTooNew is isTooNew for a request from the audit log.
+func isProofTooNew(d broker.Dossier, r *http.Request) bool {
+	return isTooNew(summary.Body[statement.Request](d.Request), knownRules(r))
 }
 
 // forRules removes the response fields that are too new for the client, because releases up to 0.4.0 refuse unknown

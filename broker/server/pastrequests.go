@@ -2,8 +2,10 @@ package server
 
 import (
 	"net/http"
+	"slices"
 
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/summary"
 )
 
 // pastRequests answers GET /v1/past-requests.
@@ -12,5 +14,7 @@ func (s *Server) pastRequests(_ http.ResponseWriter, r *http.Request) (any, erro
 	if err := s.openHistory(r, func(a personRead) error { caller = a.signer; return nil }); err != nil {
 		return nil, err
 	}
-	return s.history.PastRequests(caller, s.now())
+	answer, err := s.history.PastRequests(caller, s.now())
+	answer.Requests = slices.DeleteFunc(answer.Requests, func(p summary.PastRequest) bool { return isProofTooNew(p.Dossier, r) })
+	return answer, err
 }

@@ -46,6 +46,7 @@ type Question struct {
 	Role       statement.RoleName   `json:"role"`
 	Hosts      []statement.HostName `json:"hosts"`            // the requested hosts, or those that now match Labels
 	Labels     map[string]string    `json:"labels,omitempty"` // set if the request selects hosts by label
+	Command    statement.Command    `json:"command,omitzero"` // set if the request is for one command
 	Source     string               `json:"source"`           // the address that the statement came from
 	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // the claims of the signer's SSO token
 }

@@ -12,8 +12,9 @@ import (
 
 // circumstances holds the details that a notification shows in addition to its event's summary.
 type circumstances struct {
-	created, expires statement.Time // when the request was created, and when it expires
-	extends          string         // the grant that the request extends
+	created, expires statement.Time    // when the request was created, and when it expires
+	extends          string            // the grant that the request extends
+	commandAs        statement.Account // set for one command; never its text, which may hold a secret
 	approvedBy       []statement.Person
 	denial           string        // the reason that the approver gave for denying
 	standIns         []policy.Name // the fallback approvers who may now decide
@@ -39,6 +40,7 @@ func (q *queue) withCircumstances(m message) message {
 			m.created = r.Created
 			m.expires = r.Expires
 			m.extends = r.Extends
+			m.commandAs = r.Command.Account
 		case *event.DecisionFiled:
 			if m.Kind == "GrantOpened" && !slices.Contains(m.approvedBy, e.Person) {
 				m.approvedBy = append(m.approvedBy, e.Person)

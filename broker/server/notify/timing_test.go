@@ -337,6 +337,15 @@ func TestAnExtensionIsCalledOne(t *testing.T) {
 		"already handled by bob, carol: an extension of db-admin on db1 for alice is granted")
 }
 
+// A command may hold a secret, and more users read a chat than the audit log.
+func TestNotificationsLeaveOutACommandsText(t *testing.T) {
+	s := newStory(t, Address{}, nil)
+	g := s.file("alice", func(r *statement.Request) { r.Command = statement.Command{Account: "postgres", Text: "psql hunter2"} })
+	g.Command = "psql hunter2"
+	s.log.Open(g, "bob")
+	s.want("alice requests one command as postgres on db1 for 1h", "by bob: one command as postgres on db1 for alice is granted")
+}
+
 func TestALeaversRevocationNamesThePolicy(t *testing.T) {
 	why := broker.Refuse(broker.Denied, "key-foreign", "request", "erin", "SHA256:abc").Reason
 	for _, recorded := range []broker.Reason{why, {Text: "the request statement names erin but key SHA256:abc is not theirs"}} {

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -367,6 +368,9 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 		c.Term.Info("all brokers now use rules version %d", body.Rules)
 		c.Term.Info("upgrade pim-ssh for auditors and the backup job: an older one cannot back up this audit log, " +
 			"and may wrongly report it as FAILED")
+		if body.Rules == feature.CommandGrants {
+			c.Term.Info("pim-ssh run needs 0.7.0 for approvers and hosts: an older pim-ssh does not list such requests or grants")
+		}
 	}
 	return nil
 }

@@ -17,13 +17,14 @@ import (
 // verified them. The full ID is a hash of the signed request, so a broker cannot make `pim-ssh approve` approve a
 // different request.
 type request struct {
-	ID       string          `json:"id"`
-	User     string          `json:"person"`
-	Role     string          `json:"role"`
-	Seconds  int64           `json:"duration"`
-	FiledAt  time.Time       `json:"filed_at"`
-	StartsAt time.Time       `json:"at"`    // set for a scheduled request or an extension
-	Needs    json.RawMessage `json:"needs"` // the approvals that are missing
+	ID       string                         `json:"id"`
+	User     string                         `json:"person"`
+	Role     string                         `json:"role"`
+	Seconds  int64                          `json:"duration"`
+	FiledAt  time.Time                      `json:"filed_at"`
+	StartsAt time.Time                      `json:"at"`      // set for a scheduled request or an extension
+	Needs    json.RawMessage                `json:"needs"`   // the approvals that are missing
+	Command  struct{ Account, Text string } `json:"command"` // set in a request for one command
 }
 
 // parseInbox returns the requests by role. It skips other items, such as reviews.
@@ -143,6 +144,9 @@ func (b bot) checkInbox(ctx context.Context) {
 func (b bot) decide(ctx context.Context, r request, shifts []shift, now time.Time) {
 	key := r.ID + string(r.Needs)
 	outcome := "approved " + r.Role + " for " + r.User
+	if r.Command.Text != "" { // the bot does not judge the text: a user who is on call may run any command
+		outcome += fmt.Sprintf(", one command as %s: %q", r.Command.Account, r.Command.Text)
+	}
 	if b.outcomes[key] == outcome {
 		return
 	}
