@@ -21,6 +21,7 @@ case $(grep -os '"payload":"[^"]\{8\}' "$file" | cut -d '"' -f 4 | base64 -d) in
   '{"v":4') needed=0.2.0 ;;
   '{"v":5') needed=0.3.0 ;;
   '{"v":6') needed=0.4.0 ;;
+  '{"v":8') needed=0.7.0 ;;
   *) needed=0.5.0 ;; # policy version 7, or a long history, which has no such file
 esac
 if ! printf '%s\n' $needed "${1%%[~-]*}" | sort --version-sort --check=quiet; then

@@ -110,7 +110,7 @@ const christmas statement.Time = 1798113600 // 2026-12-24T12:00:00Z
 
 var onlyDB1 = &Selector{Names: []statement.HostName{"db1"}}
 
-// withEveryField has roles that set every field of versions 2 to 7.
+// withEveryField has roles that set every field of versions 2 to 8.
 func withEveryField() Document {
 	d := example()
 	d.V = Version
@@ -165,6 +165,9 @@ func withEveryField() Document {
 		r.SignIn = ""
 		r.Passkeys = 1
 	})
+	d.Roles["commands"] = Role{Hosts: Selector{Any: true}, Accounts: []statement.Account{"app"}, Eligible: []Name{"alice"},
+		Approvals: Approvals{Count: 1, From: []Name{"bob"}}, Longest: hour, Default: hour, Pending: hour,
+		Offline: Offline{Mode: OfflineStrict}, CommandsOnly: true}
 	d.Roles["operator"] = Role{Admin: statement.Operator, Eligible: []Name{"alice"}, Approvals: Approvals{Count: 1, From: []Name{"bob"}},
 		Longest: hour, Default: hour, Pending: hour, Description: "Enrol and remove hosts"}
 	return d

@@ -308,6 +308,21 @@ func TestWhatAnAdminRoleMayHave(t *testing.T) {
 	})
 }
 
+func TestWhatARoleForCommandsMayHave(t *testing.T) {
+	commands := func(change func(*Role)) func(*Document) { return changingRole("commands", change) }
+	checkProblems(t, map[string]problemCase{
+		"no approval":    {commands(func(r *Role) { r.Approvals, r.PlainKey = Approvals{None: true}, true }), "as good as a shell"},
+		"an emergency":   {commands(func(r *Role) { r.Emergency, r.PlainKey = true, true }), "as good as a shell"},
+		"an active user": {commands(func(r *Role) { r.Active = []Eligibility{{Who: "erin"}} }), "as good as a shell"},
+		"sudo":           {commands(func(r *Role) { r.Sudo = []SudoRule{{As: "root", Commands: []Command{All}}} }), "a command gets no"},
+		"groups":         {commands(func(r *Role) { r.Groups = []UnixGroup{"adm"} }), "a command gets no"},
+		"forwarding":     {commands(func(r *Role) { r.Permit = []Permission{PortForwarding} }), "a command gets no"},
+		"labels":         {commands(func(r *Role) { r.ByLabel = true }), "a command gets no"},
+		"an admin":       {changingRole("operator", func(r *Role) { r.CommandsOnly = true }), "requires accounts"},
+		"recording":      {commands(func(r *Role) { r.Record = RecordRequired }), ""},
+	})
+}
+
 // The role reports is for the SSO group corp:analysts, whose members have no own accounts.
 func TestWhatARoleForSSOUsersMayHave(t *testing.T) {
 	reports := func(change func(*Role)) func(*Document) { return changingRole("reports", change) }

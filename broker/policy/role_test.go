@@ -135,10 +135,10 @@ func eachList(v reflect.Value, path string, visit func(string, reflect.Value)) {
 }
 
 func TestAnAdminRoleRefusesEveryFieldAboutHosts(t *testing.T) {
-	// RootEquivalent and SudoFrom are about hosts, but their own checks require fields that an admin role refuses.
+	// RootEquivalent, SudoFrom and CommandsOnly are about hosts, but their own checks require fields that an admin role refuses.
 	allowed := strings.Fields(`Eligible Approvals Longest Default Pending Dated Active And Fallback Factors ReasonLeast
 		ApproverReason Ticket Budget Emergency PlainKey Hours Networks Hook OnAlert Review Trusts SignIn Passkeys Admin
-		Description RootEquivalent SudoFrom`)
+		Description RootEquivalent SudoFrom CommandsOnly`)
 	for _, role := range withEveryField().Roles {
 		for field, value := range reflect.ValueOf(role).Fields() {
 			if value.IsZero() || slices.Contains(allowed, field.Name) {

@@ -100,7 +100,8 @@ var shortRequestID = regexp.MustCompile(`\br-[a-z2-7]{7}\b`)
 func TestTheTrialAcceptsTheNewestPolicyVersion(t *testing.T) {
 	n := startTrial(t)
 	n.await("host list", bothHostsReady)
-	n.as("dave", `policy set --yes roles.root.description=Everything 'host_addresses={db1: ["127.0.0.1"]}'`)
+	n.as("dave", `policy set --yes roles.root.description=Everything 'host_addresses={db1: ["127.0.0.1"]}' `+
+		`'roles.once={hosts: any, accounts: [app], eligible: [alice], approvals: {count: 1, from: [bob]}, longest: 1h, commands_only: true}'`)
 	source, err := os.ReadFile(filepath.Join(n.dir, "policy.yaml"))
 	if err != nil {
 		t.Fatal(err)

@@ -55,7 +55,8 @@ type roleJSON struct {
 	Admin          statement.Admin       `json:"admin,omitzero"`
 	Passkeys       int                   `json:"passkeys,omitzero"` // how many approvals may use a passkey
 
-	Description string `json:"description,omitzero"`
+	Description  string `json:"description,omitzero"`
+	CommandsOnly bool   `json:"commands_only,omitzero"`
 }
 
 func rolesCommand(env *cli.Env) *cobra.Command {
@@ -176,7 +177,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 		Default: role.Default, SudoFrom: role.SudoFrom, Record: role.Record, Passkeys: role.Passkeys,
 		Eligible: doc.Eligible(c.Person(), name), ApproverGroups: policy.DirectoryGroups(role.ApproverNames()),
 		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name, c.Clock()), Admin: role.Admin,
-		Description: role.Description,
+		Description: role.Description, CommandsOnly: role.CommandsOnly,
 	}
 
 	if parts := role.Quorum(); len(parts) > 0 {

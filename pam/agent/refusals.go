@@ -67,7 +67,9 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 		if !role.Hosts.Selects(s.Host.Name, s.Host.Labels) || (account != "" && !slices.Contains(role.Accounts, account)) {
 			continue
 		}
-		if login == "" || role.SudoFrom == login || (role.SudoFrom == "" && len(role.Sudo) > 0 &&
+		if role.CommandsOnly && account != "" {
+			fitting = append(fitting, "pim-ssh run "+string(account)+"@"+string(s.Host.Name)+" -- COMMAND")
+		} else if login == "" || role.SudoFrom == login || (role.SudoFrom == "" && len(role.Sudo) > 0 &&
 			(slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) || (mayBeInDirectory && IsForDirectory(doc, role)))) {
 			fitting = append(fitting, name)
 		}

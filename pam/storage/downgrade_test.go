@@ -27,8 +27,9 @@ func TestThePackageKnowsWhichReleasesCanReadThePolicy(t *testing.T) {
 	for version := 4; version <= policy.Version; version++ {
 		d := brokertest.New(t, func(doc *policy.Document) { doc.V = version })
 		s := newEnrolled(t, d, io.Discard)
-		wantReadableBy(t, s, fmt.Sprintf("0.%d.9", version-3), false)
-		wantReadableBy(t, s, fmt.Sprintf("0.%d.0~rc1", version-2), true)
+		release := policy.RulesFor(version) - 3 // each release has brought one version of the rules
+		wantReadableBy(t, s, fmt.Sprintf("0.%d.9", release-1), false)
+		wantReadableBy(t, s, fmt.Sprintf("0.%d.0~rc1", release), true)
 		wantReadableBy(t, s, "0.10.0", true)
 	}
 	d := brokertest.New(t, func(doc *policy.Document) { doc.V = 6 })

@@ -38,6 +38,11 @@ func RiskOf(doc *policy.Document, name statement.RoleName) Risk {
 	if !known {
 		return Risk{}
 	}
+	return RiskOfRole(doc, role)
+}
+
+// RiskOfRole is RiskOf for a role that the policy need not contain.
+func RiskOfRole(doc *policy.Document, role policy.Role) Risk {
 	if how := givesRoot(role); how != "" {
 		if why := givesEverything(strings.TrimPrefix(how, "sudo ")); why != "" {
 			how += " (" + why + ")"

@@ -59,7 +59,12 @@ var roleFields = []roleField{
 		},
 		write: func(s style, r policy.Role) string { return flowList(s, r.Accounts) },
 		diff:  roleChange.accounts,
-		gives: func(r policy.Role) []string { return each("log in as ", r.Accounts) },
+		gives: func(r policy.Role) []string {
+			if r.CommandsOnly {
+				return each("run one approved command as ", r.Accounts)
+			}
+			return each("log in as ", r.Accounts)
+		},
 	},
 	{
 		key:   "sudo",

@@ -36,6 +36,7 @@ type Scenario struct {
 	Starts    statement.Time    // when the window begins; zero means immediately
 	Reason    string            // if empty, a long enough reason is generated
 	Ticket    string
+	CommandAs statement.Account // if set, the request is for one command in this account
 	Key       KeyKind
 	SignIn    SignIn
 	From      netip.Addr // the requester's IP address; if zero, the role's "networks" limit is not checked
@@ -151,6 +152,7 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 		scalarField("starts", false, &one.Starts, s.instant),
 		s.textField("reason", false, &one.Reason),
 		s.textField("ticket", false, &one.Ticket),
+		parsedField(s.reader, "command_as", false, &one.CommandAs, statement.ParseAccount),
 		fieldOf("key", false, &one.Key, s.key),
 		fieldOf("sign_in", false, &one.SignIn, s.signIn),
 		parsedField(s.reader, "from", false, &one.From, parseAddress),

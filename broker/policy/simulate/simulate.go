@@ -262,6 +262,9 @@ func (d *deployment) request(s policyfile.Scenario, role policy.Role) (statement
 		r.Hosts = nil
 		r.Labels = s.Labels
 	}
+	if s.CommandAs != "" {
+		r.Command = statement.Command{Account: s.CommandAs, Text: "true"}
+	}
 	if r.Duration == 0 {
 		r.Duration = role.Default
 	}

@@ -217,7 +217,7 @@ func replacement(doc *policy.Document, host statement.HostName, labels map[strin
 	people := holders(doc, p)
 	var fitting []string
 	for name, role := range doc.Roles {
-		if role.Emergency || !role.Hosts.Selects(host, labels) || !replaces(role, p) {
+		if role.Emergency || role.CommandsOnly || !role.Hosts.Selects(host, labels) || !replaces(role, p) {
 			continue
 		}
 		eligible := doc.Members(role.Eligible)

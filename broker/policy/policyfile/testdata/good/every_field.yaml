@@ -155,6 +155,13 @@ roles:
     eligible: [on]
     approvals: {count: 1, from: [zoe]}
     longest: 1h
+  commands:
+    hosts: any
+    accounts: [app]
+    eligible: [on]
+    approvals: {count: 1, from: [zoe]}
+    commands_only: true
+    longest: 1h
   touched:
     hosts: any
     accounts: [root]
