@@ -38,11 +38,11 @@ const topHelp = `Just-in-time SSH and sudo access: request a role, get approval,
   ssh postgres@db1
 
 Everyday commands:
-  request, run     request a role, or one command (to see your roles: roles)
+  roles, request   see the roles that you are eligible for, and request one
+  run, sudo        request one command: over ssh, or with sudo on a host
   status, show     see your requests and grants, or one of them in full
   extend, cancel   ask for more time, or end your own request or grant
-  sudo, confirm    request a sudo command on a host; confirm it on your computer
-  inbox            see the requests that are waiting for you
+  inbox, confirm   see what is waiting for you; confirm your own sudo request
   approve, deny    answer a request
   explain, doctor  find out why something was refused, or what the setup lacks
   login, web       connect this computer and set up ssh; use your browser

@@ -36,6 +36,16 @@ var misleading = map[string]func(*statement.Request){
 	"ticket":              func(r *statement.Request) { r.Ticket = "\u202eCNI\u202c-42" },
 	"many-hosts":          func(r *statement.Request) { r.Hosts = []statement.HostName{"db1", "db2", "db3", "db4"} },
 	"longer-than-role":    func(r *statement.Request) { r.Duration = 30 * 3600 },
+
+	"command": func(r *statement.Request) {
+		r.Command = statement.Command{Account: "postgres", Text: `grep -c 'a  b\.' log --since 2026-11-23T09:00:00Z`}
+	},
+	"command-behind-spaces": func(r *statement.Request) {
+		r.Command = statement.Command{Account: "postgres", Text: "uptime" + strings.Repeat(" ", 980) + "; dropdb shop "}
+	},
+	"command-with-a-space-at-a-break": func(r *statement.Request) {
+		r.Command = statement.Command{Account: "postgres", Text: "rm -r /tmp/" + strings.Repeat("x", 58) + " /srv"}
+	},
 }
 
 // Each request is rendered as an approver sees it, and compared with testdata/display, which a person has read. No

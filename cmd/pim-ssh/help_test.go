@@ -112,7 +112,7 @@ func TestHelpShowsNoMoreCommands(t *testing.T) {
 			shown++
 		}
 	})
-	if shown != 90 {
+	if shown != 91 {
 		t.Errorf("help shows %d commands; before you add one, see whether another can take its task", shown)
 	}
 }

@@ -21,7 +21,7 @@ func TestEveryVisibleCommandHasAScriptThatIsNotSlow(t *testing.T) {
 
 	for _, cmd := range commands(realEnv()).Commands() {
 		// A line that checks output may mention a command without running it. The script command "web" runs pim-ssh web.
-		runs := regexp.MustCompile(`(?m)^((exec|eventually|dialog|screen) .*pim-ssh )?` + cmd.Name() + `( |$)`)
+		runs := regexp.MustCompile(`(?m)^((exec|exits 125|eventually|dialog|screen) .*pim-ssh )?` + cmd.Name() + `( |$)`)
 		if cmd.IsAvailableCommand() && !runs.MatchString(scripts.String()) {
 			t.Errorf("no script of make test runs %s", cmd.CommandPath())
 		}

@@ -70,3 +70,8 @@ func hostList(hosts []broker.Host) string {
 	}
 	return strings.Join(names, ",")
 }
+
+// Run returns the command line that requests one command. It never repeats a command's text, which is not safe to paste.
+func Run(account statement.Account, host statement.HostName, role statement.RoleName) string {
+	return fmt.Sprintf(`pim-ssh run %s --role %s --why "…" -- COMMAND`, text.ShellWord(string(account)+"@"+string(host)), role)
+}

@@ -70,7 +70,7 @@ func choose(ctx context.Context, c *cli.Connection, verb string, offered []clien
 	var lines []string
 	for _, r := range offered {
 		lines = append(lines, fmt.Sprintf("%s  %s  %s  %s │ %s", currentID(r), r.Person, requestview.StatusOf(r, c.Clock()),
-			cli.RoleAndScope(r.Role, r.Hosts, r.Labels), r.Reason))
+			cli.RoleAndScope(r.Role, r.Hosts, r.Labels), listedReason(r)))
 	}
 
 	if len(offered) == 1 {

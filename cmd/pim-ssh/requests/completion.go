@@ -104,3 +104,21 @@ func completeRequestedHosts(env *cli.Env) cobra.CompletionFunc {
 
 // CompleteAnyID completes the ID of any request that the user can see.
 func CompleteAnyID(env *cli.Env) cobra.CompletionFunc { return cli.CompleteIDs(env, anyRequests) }
+
+// commandTargets completes ACCOUNT@HOST with the accounts of the user's roles.
+func commandTargets(ctx context.Context, c *cli.Connection, typed string) (targets []string) {
+	_, host, _ := strings.Cut(typed, "@")
+	hosts := cli.Hosts(ctx, c, host)
+	for name, role := range c.Policy().Roles {
+		if !c.Policy().Eligible(c.Person(), name) {
+			continue
+		}
+		for _, account := range role.Accounts {
+			for _, host := range hosts {
+				targets = append(targets, string(account)+"@"+host)
+			}
+		}
+	}
+	slices.Sort(targets)
+	return slices.Compact(targets)
+}

@@ -122,7 +122,7 @@ func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) err
 	}
 
 	return Decide(ctx, c, r, flags, func(ctx context.Context, card term.Card, question string) error {
-		if flags.yes && c.Term.Short() {
+		if flags.yes && c.Term.Short() && !r.IsCommand() {
 			s := requestview.Summarise(c, r)
 			c.Term.Warn("%s (%s risk)", s.Sentence, s.Risk.Level)
 			return nil
@@ -283,8 +283,12 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 const maxAskedAbout = 3
 
 func decisionQuestion(r client.Request, decision statement.Decision) string {
+	what := string(r.Role)
+	if r.IsCommand() {
+		what = "this command as " + string(r.Command.Account)
+	}
 	if decision.Verdict == statement.Deny {
-		return fmt.Sprintf("deny %s to %s?", r.Role, r.Person)
+		return fmt.Sprintf("deny %s to %s?", what, r.Person)
 	}
 
 	duration := cmp.Or(decision.Duration, r.Duration)
@@ -301,7 +305,7 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 	} else if len(hosts) == 0 {
 		where = "every current and future host with " + cli.Scope(nil, r.Labels)
 	}
-	return fmt.Sprintf("approve %s on %s for %s to %s?", r.Role, where, cli.Duration(duration), r.Person)
+	return fmt.Sprintf("approve %s on %s for %s to %s?", what, where, cli.Duration(duration), r.Person)
 }
 
 // explainFailedDecision says who decided the request while this user was reading it, if anyone did.

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/rolehint"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
@@ -204,6 +205,9 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 	if role.Ticket != "" {
 		next += " --ticket T"
 	}
+	if role.CommandsOnly {
+		next = rolehint.Run(role.Accounts[0], cmp.Or(host, "HOST"), name)
+	}
 
 	switch {
 	case blocked:
@@ -246,7 +250,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 			continue
 		}
 		r, err := c.VerifyViewContext(ctx, view)
-		if err != nil || !c.Owns(r) || r.Role != role || r.Grant == nil || !requestview.IsOpen(r, c.Clock()) {
+		if err != nil || !c.Owns(r) || r.Role != role || r.Grant == nil || r.IsCommand() || !requestview.IsOpen(r, c.Clock()) {
 			continue
 		}
 		hosts, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{Names: where.Names})
@@ -353,6 +357,9 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 
 	now := c.Clock()
 	title := fmt.Sprintf("%s: %s on %s", r.ID(), r.Role, cli.Scope(r.Hosts, r.Labels))
+	if r.IsCommand() {
+		title += ", " + requestview.WhatText(requestview.RoleOf(r))
+	}
 	e := explanation{What: title + " for " + string(r.Person), title: title, Person: r.Person, Needs: r.Needs}
 	hosts, err := c.FindHosts(ctx, requestview.HostsFilter(r, api.HostFilter{Limit: max(1, len(r.Hosts))}))
 	if err != nil {
@@ -427,6 +434,8 @@ func nextForGrant(ctx context.Context, c *cli.Connection, r client.Request, now 
 	phase := r.Grant.Phase(now)
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
 	switch {
+	case live && c.Owns(r) && r.IsCommand():
+		return []string{requestCommandLine(r), "pim-ssh cancel " + cli.ShortID(r.GrantID())}
 	case live && c.Owns(r) && r.Admin != "":
 		return []string{requestview.ExtendCommandLine(r), "pim-ssh cancel " + cli.ShortID(r.GrantID())}
 	case live && c.Owns(r):
@@ -503,7 +512,11 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 		e.Exposure = append(e.Exposure, policyfile.Exposures(doc, q.Name, c.Clock())...)
 		e.Rules = append(e.Rules, policyfile.Rule{Key: role, Lines: says, CheckedBy: policyfile.Everybody,
 			Stops: q.Eligibility().Stops})
-		if q.Eligibility().Stops == "" {
+		switch {
+		case q.Eligibility().Stops != "":
+		case q.Role().CommandsOnly:
+			e.Next = append(e.Next, rolehint.Run(q.Role().Accounts[0], name, q.Name))
+		default:
 			e.Next = append(e.Next, fmt.Sprintf("pim-ssh request %s@%s --for %s --why \"…\"", role, name,
 				cli.Duration(q.Role().Default)))
 		}

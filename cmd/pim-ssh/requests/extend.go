@@ -84,6 +84,9 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	if err != nil {
 		return body, err
 	}
+	if r.IsCommand() {
+		return body, broker.Refuse(broker.Invalid, "command-not-extended", r.GrantID())
+	}
 	if err := ssh.CheckUsable(c, r); err != nil {
 		return body, err
 	}
@@ -157,7 +160,8 @@ func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request
 	// The grants come newest first. Ignore the error, because they are needed only for a warning.
 	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants)
 	for _, g := range own {
-		isRunning := g.Phase == broker.PhaseActive || summary.Body[statement.Request](g.Dossier.Request).Extends != ""
+		body := summary.Body[statement.Request](g.Dossier.Request)
+		isRunning := (g.Phase == broker.PhaseActive && !body.IsCommand()) || body.Extends != ""
 		isSameAccess := g.Person == r.Person && g.Role == r.Role && mayShareHost(g.Hosts, r.Hosts)
 		if g.ID != r.GrantID() && isRunning && isSameAccess && r.At <= g.Until {
 			c.Term.Warn("you already have %s until %s, and its sessions end then, even with a new grant; to keep them open: "+
@@ -184,7 +188,7 @@ func printStartsAndEnds(c *cli.Connection, open Related) {
 		left := r.Grant.Until.Sub(now)
 		if r.Grant.Phase(now) == broker.PhaseWaiting {
 			c.Term.Info("%s starts at %s, if it is still allowed then", currentID(r), c.Time(r.Grant.From))
-		} else if left <= extendNotice && !open.hasExtensionOf(r) {
+		} else if left <= extendNotice && !r.IsCommand() && !open.hasExtensionOf(r) {
 			c.Term.Info("%s expires in %s; to extend it: %s", currentID(r), cli.RoughDuration(left), requestview.ExtendCommandLine(r))
 		}
 	}

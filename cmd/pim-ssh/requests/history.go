@@ -156,5 +156,5 @@ func historyRow(c *cli.Connection, r client.Request, s requestview.Summary) []te
 		answers = append(answers, answer)
 	}
 	return []term.Cell{{Text: currentID(r)}, c.TimeCell(r.Created, r.Created.String()), roleCell(r), {Text: cli.Scope(s.Hosts, r.Labels)},
-		{Text: s.Status.Label(), Tone: s.Status.Tone()}, {Text: r.Reason}, {Text: strings.Join(answers, "; ")}}
+		{Text: s.Status.Label(), Tone: s.Status.Tone()}, {Text: listedReason(r)}, {Text: strings.Join(answers, "; ")}}
 }

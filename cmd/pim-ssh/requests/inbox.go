@@ -67,6 +67,8 @@ type Item struct {
 	// column, and the remarks below the table.
 	reason string
 	notes  []string
+	// The command and its reason. A terminal shows them in full below the table, which could only show a part.
+	command term.Card
 
 	addDetails func(*Item) // addDetails, if set, fetches more details from the brokers. It runs only when the item is printed.
 }
@@ -99,6 +101,7 @@ func (item Item) printNotes(t *term.Terminal) {
 	for _, note := range item.notes {
 		t.Result("note on %s: %s", item.Row[0], term.Cell{Text: note, Tone: term.Waiting})
 	}
+	t.Card(item.command)
 }
 
 const reviewHint = "check what was done, then run: pim-ssh access review ID --why …"
@@ -320,14 +323,22 @@ func (in Inbox) items(now statement.Time) (items []Item) {
 
 func requestItem(r client.Request, now statement.Time) Item {
 	notes := requestview.Notes(r, now, cli.RoughDuration)
-	return Item{
+	item := Item{
 		Key: string(r.ID()), json: newRequestJSON(r, now), at: r.Created, tone: roleCell(r).Tone,
 		reason: r.Reason, notes: notes,
 		Row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
 			cli.Duration(r.Duration), cli.Ago(r.Created, now),
-			strings.Join(append(slices.Clone(notes), r.Reason), ": ")},
+			strings.Join(append(slices.Clone(notes), listedReason(r)), ": ")},
 		Next: "to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …",
 	}
+	if r.IsCommand() {
+		// The reason cannot imitate the column FOR.
+		item.Row[slices.Index(inboxHeader, "FOR")] = "command"
+		item.reason = "see below"
+		item.command = term.Card{Title: item.Row[0] + ": " + requestview.NewSentence(r, now).String(),
+			Fields: []term.Field{requestview.CommandField(r.Command.Text), {Label: "why", Lines: []string{r.Reason}, Quoted: true}}}
+	}
+	return item
 }
 
 // ReviewItems returns the emergency grants and the break-glass and console sessions that are waiting for the user's

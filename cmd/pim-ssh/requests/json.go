@@ -32,6 +32,7 @@ type requestJSON struct {
 	Admin   statement.Admin             `json:"admin,omitzero"`       // set for an admin role, which has no scope
 	At      statement.Time              `json:"at,omitzero"`          // the scheduled start; zero means immediately
 	Extends broker.GrantID              `json:"extends,omitzero"`     // the grant that this request extends
+	Command statement.Command           `json:"command,omitzero"`     // set in a request for one command
 	Factor  policy.FactorKind           `json:"factor,omitzero"`      // the MFA that the request's signature proves
 	Brokers *requestview.UnverifiedJSON `json:"brokers_say,omitzero"` // unverified facts from the brokers; set only by pim-ssh show
 
@@ -96,7 +97,8 @@ type grantJSON struct {
 	EndedWhy   string           `json:"ended_why,omitzero"`  // the unverified reason for a revocation; set only by pim-ssh show
 	Revocation *revocationJSON  `json:"revocation,omitzero"` // set if the grant ended early
 
-	Extends broker.GrantID `json:"extends,omitzero"`
+	Extends broker.GrantID    `json:"extends,omitzero"`
+	Command statement.Command `json:"command,omitzero"`
 	// Continues names another grant, such as an extension, under which the access goes on. Only pim-ssh show sets it.
 	Continues *continuationJSON `json:"continues,omitzero"`
 }
@@ -104,7 +106,7 @@ type grantJSON struct {
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 	out := requestJSON{
 		ID: r.ID(), Role: r.Role, Scope: r.Hosts, Admin: r.Admin, Person: r.Person, State: r.State(now),
-		Reason: r.Reason, Ticket: r.Ticket, Duration: r.Duration,
+		Reason: r.Reason, Ticket: r.Ticket, Duration: r.Duration, Command: r.Command,
 		FiledAt: r.Created, ExpiresAt: r.Expires, Needs: r.Needs,
 		Labels: r.Labels, At: r.At, Extends: broker.GrantID(r.Extends), Asker: requestview.NewRequesterJSON(r),
 	}
@@ -136,7 +138,7 @@ func newGrantJSON(r client.Request, now statement.Time) grantJSON {
 	out := grantJSON{
 		ID: g.ID, Request: r.ID(), Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Logins(),
 		From: g.From, Until: g.Until, Phase: g.Phase(now), EndedBy: r.GrantView.EndedBy,
-		Labels: g.Labels, Admin: g.Admin, SignIn: g.SignIn, Extends: g.Extends,
+		Labels: g.Labels, Admin: g.Admin, SignIn: g.SignIn, Extends: g.Extends, Command: r.Command,
 	}
 	if s := r.CutShortBy(); s != nil {
 		out.CutShortBy = s.Person

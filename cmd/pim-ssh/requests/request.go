@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/rolehint"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -556,5 +557,8 @@ func printGrantTerms(c *cli.Connection, r client.Request) {
 
 // requestCommandLine returns the command that requests the same access again.
 func requestCommandLine(r client.Request) string {
+	if r.IsCommand() {
+		return rolehint.Run(r.Command.Account, r.Hosts[0], r.Role)
+	}
 	return fmt.Sprintf("pim-ssh request %s --for %s --why …", cli.RoleAndScope(r.Role, r.Hosts, r.Labels), cli.Duration(r.Duration))
 }

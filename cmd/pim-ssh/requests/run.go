@@ -39,7 +39,8 @@ func RunCommand(env *cli.Env) *cobra.Command {
 			"The exit code is the command's. 125 means that it did not run, so a retry is safe; a command's own\n" +
 			"125 becomes 126. After 255, it may have run. If you stop waiting with --timeout or --no-wait, repeat\n" +
 			"the same target and text to resume. Ctrl-C cancels the request, or ends the command.",
-		Example: "  " + runExample,
+		Example:           "  " + runExample,
+		ValidArgsFunction: cli.CompleteFirst(env, commandTargets),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return cli.Usage(runExample, "run takes a target, then --, and then the command")
@@ -210,9 +211,12 @@ func (r *commandRun) request(ctx context.Context, role statement.RoleName) error
 
 	r.flags.cleansUp = true
 	if r.filed, r.private, err = signAndFile(ctx, c, body, r.flags); err == nil && len(r.filed.Needs) > 0 {
-		c.Term.Info("requested one command as %s on %s; to approve it, an approver runs:\n  pim-ssh approve %s", r.command.Account,
+		c.Term.Info("requested one command as %s on %s; to approve it, an approver with pim-ssh 0.7.0 or later runs:\n  pim-ssh approve %s", r.command.Account,
 			hosts[0], cli.ShortID(r.filed.ID()))
 		printMissing(c, r.filed)
+	}
+	if broker.KindOf(err) == broker.Invalid && strings.Contains(err.Error(), `"command"`) { // 0.6.0 names the unknown field
+		return cli.Invalid("ask an operator to upgrade the brokers, and then run pim-ssh cluster rules 10", "the brokers are older than 0.7.0")
 	}
 	return err
 }

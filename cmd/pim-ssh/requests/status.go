@@ -192,11 +192,23 @@ func statusRow(c *cli.Connection, r client.Request) []term.Cell {
 		state.Text = string(r.Grant.Phase(now))
 	}
 	return []term.Cell{{Text: currentID(r)}, roleCell(r), {Text: cli.Scope(hosts, r.Labels)}, state, untilCell(c, r),
-		{Text: r.Reason}}
+		{Text: listedReason(r)}}
+}
+
+// listedReason is the column WHY. It leaves out a command's text, because a part of a command can mislead.
+func listedReason(r client.Request) string {
+	if r.IsCommand() {
+		return "one command as " + string(r.Command.Account) + " (see show): " + r.Reason
+	}
+	return r.Reason
 }
 
 func roleCell(r client.Request) term.Cell {
-	return term.Cell{Text: string(r.Role), Tone: requestview.RoleTone(r.Under.Roles[r.Role])}
+	cell := term.Cell{Text: string(r.Role), Tone: requestview.RoleTone(requestview.RoleOf(r))}
+	if r.IsCommand() { // a reason can imitate listedReason, but not this
+		cell.OnTerminal = cell.Text + " (command)"
+	}
+	return cell
 }
 
 // untilCell returns the UNTIL column for a request or grant. On a terminal, it never shows time remaining for one that

@@ -9,7 +9,6 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -56,7 +55,7 @@ func CardWithReason(ctx context.Context, c *cli.Connection, r client.Request, wh
 // DraftCard shows a request that the user is about to sign.
 func DraftCard(ctx context.Context, c *cli.Connection, body statement.Request) term.Card {
 	r := client.Request{Request: body, Under: c.Policy()}
-	summary := Summary{Sentence: NewSentence(r, c.Clock()), Reason: r.Reason, Ticket: r.Ticket, Risk: lint.RiskOf(r.Under, r.Role)}
+	summary := Summary{Sentence: NewSentence(r, c.Clock()), CommandText: r.Command.Text, Reason: r.Reason, Ticket: r.Ticket, Risk: riskOf(r)}
 	fields := slices.Concat(summary.fields(""), accessFields(ctx, c, r, 0), []term.Field{
 		term.NewField("approvals", ShortApprovals(r.Under, r.Role, r.Person)),
 	})
@@ -67,7 +66,7 @@ func DraftCard(ctx context.Context, c *cli.Connection, body statement.Request) t
 // how prominently to show that sessions are recorded. Callers choose that, because it matters more to a requester than
 // to an approver.
 func accessFields(ctx context.Context, c *cli.Connection, r client.Request, recorded term.Weight) []term.Field {
-	role := r.Under.Roles[r.Role]
+	role := RoleOf(r)
 	return []term.Field{
 		{Label: "role", InSummary: true, Lines: []string{string(r.Role)}, Tone: RoleTone(role)},
 		{Label: "purpose", Weight: term.Background, Quoted: true, Lines: cli.NonEmpty(role.Description)},
@@ -237,10 +236,10 @@ func alarmText(r client.Request) []string {
 	return text
 }
 
-// extendText returns the command that extends the grant. It returns nil unless the grant is active and belongs to this
-// user.
+// extendText returns the command that extends the grant. It returns nil unless the grant is active, belongs to this
+// user and can be extended.
 func extendText(c *cli.Connection, r client.Request) []string {
-	if !c.Owns(r) || r.Grant.Phase(c.Clock()) != broker.PhaseActive {
+	if !c.Owns(r) || r.IsCommand() || r.Grant.Phase(c.Clock()) != broker.PhaseActive {
 		return nil
 	}
 	return []string{ExtendCommandLine(r)}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -42,7 +43,7 @@ func NewSentence(r client.Request, now statement.Time) Sentence {
 	s := Sentence{Who: r.Person, Verb: "requested", What: "the role " + string(r.Role), Where: whereText(r.Hosts, r.Labels)}
 	duration := r.Duration
 	if role, known := r.Under.Roles[r.Role]; known {
-		s.What = WhatText(role)
+		s.What = WhatText(RoleOf(r))
 		duration = min(duration, role.Longest)
 	}
 
@@ -84,6 +85,8 @@ func WhatText(role policy.Role) string {
 	switch {
 	case role.Admin != "":
 		return string(role.Admin) + " rights"
+	case role.CommandsOnly:
+		return "one command as " + text.Join(role.Accounts, " or ")
 	case lint.GivesRoot(role):
 		return "full root"
 	}

@@ -23,6 +23,7 @@ type Summary struct {
 	Role           statement.RoleName
 	Hosts          []statement.HostName // empty if the hosts are selected by Labels instead
 	Labels         map[string]string
+	CommandText    string // set if the request is for one command
 	Reason, Ticket string
 	Created        statement.Time
 	Status         Status
@@ -61,7 +62,7 @@ func asDescribed(c *cli.Connection, r client.Request) (_ client.Request, hasChan
 
 func summarise(r client.Request, now statement.Time) Summary {
 	s := Summary{Sentence: NewSentence(r, now), ID: string(r.ID()), Role: r.Role, Hosts: r.Hosts, Labels: r.Labels, Reason: r.Reason,
-		Ticket: r.Ticket, Created: r.Created, Status: StatusOf(r, now), Risk: lint.RiskOf(r.Under, r.Role),
+		Ticket: r.Ticket, Created: r.Created, Status: StatusOf(r, now), Risk: riskOf(r), CommandText: r.Command.Text,
 		Answers: Answers(r, now), Unusual: slices.Concat(scopeNotes(r), Notes(r, now, Span))}
 	if r.Grant != nil {
 		s.ID = string(r.GrantID())
@@ -74,7 +75,7 @@ func summarise(r client.Request, now statement.Time) Summary {
 		if r.AwaitsBroker || r.View.MoreApprovals > 0 {
 			s.Unusual = append(s.Unusual, "the brokers want more approvals than the role needs"+cli.Unverified)
 		}
-		if strings.Contains(r.Reason, "[sudo ") { // pim-ssh confirm appends "[sudo COMMAND]" to the reason
+		if !r.IsCommand() && strings.Contains(r.Reason, "[sudo ") { // pim-ssh confirm appends "[sudo COMMAND]" to the reason
 			s.Unusual = append(s.Unusual, "this grants the whole role, not only the command in the reason")
 		}
 		for _, d := range s.Answers {
@@ -142,13 +143,14 @@ func approvalsText(r client.Request, answers int) string {
 // SearchText returns the text that a list's search box matches against.
 func (s Summary) SearchText() string {
 	_, stem, _ := strings.Cut(s.ID, "-")
-	return strings.Join(append(cli.Strings(s.Hosts), "r-"+stem, "g-"+stem, s.String(), string(s.Role), s.Reason, s.Ticket), " ")
+	return strings.Join(append(cli.Strings(s.Hosts), "r-"+stem, "g-"+stem, s.String(), string(s.Role), s.CommandText, s.Reason, s.Ticket), " ")
 }
 
 // fields formats the summary as the first fields of a request's card.
 func (s Summary) fields(state string) []term.Field {
 	fields := []term.Field{
 		{Label: "summary", Weight: term.Decisive, Lines: []string{s.String()}, Tone: term.Bold},
+		CommandField(s.CommandText),
 		{Label: "why", Weight: term.Notable, Lines: []string{s.Reason}, Quoted: true},
 		{Label: "ticket", Weight: term.Notable, Lines: cli.NonEmpty(s.Ticket), Quoted: true},
 		{Label: stateLabel, Weight: term.Background, Join: ", ", Lines: append(cli.NonEmpty(state), cli.NonEmpty(s.Approvals)...), Tone: s.Status.Tone()},

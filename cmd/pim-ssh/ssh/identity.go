@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/rolehint"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -222,7 +223,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 		return nil, "", cli.Missing("pim-ssh roles", "no active grant lets you log in to %s, and %s has no account of their own",
 			host.Token.Name, c.Person())
 	}
-	role := roleFor(c, host, account)
+	role := roleFor(c, host, account, false)
 	if account == own && (isListed(c) || role == "") {
 		return nil, own, nil
 	}
@@ -230,6 +231,8 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	hint := "pim-ssh roles"
 	if role != "" {
 		hint = fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", role, host.Token.Name, cli.Duration(c.Policy().Roles[role].Default))
+	} else if limited := roleFor(c, host, account, true); limited != "" {
+		hint = rolehint.Run(account, host.Token.Name, limited)
 	}
 	hint += emergencyHint(c, host, account)
 	return nil, "", cli.Missing(hint, "no active grant lets you log in as %s on %s%s", account,
@@ -299,9 +302,9 @@ func emergencyHint(c *cli.Connection, host client.Host, account statement.Accoun
 
 // roleFor returns a role that gives access to the account and that the user may request, or "". It is never an
 // emergency role.
-func roleFor(c *cli.Connection, host client.Host, account statement.Account) statement.RoleName {
+func roleFor(c *cli.Connection, host client.Host, account statement.Account, commandsOnly bool) statement.RoleName {
 	for _, name := range rolesOpening(c, host, account) {
-		if role := c.Policy().Roles[name]; !role.Emergency && !role.CommandsOnly && IsEligibleOn(c, name, host) {
+		if role := c.Policy().Roles[name]; !role.Emergency && role.CommandsOnly == commandsOnly && IsEligibleOn(c, name, host) {
 			return name
 		}
 	}

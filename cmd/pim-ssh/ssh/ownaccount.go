@@ -26,7 +26,7 @@ func isListed(c *cli.Connection) bool {
 // brokers only if the user may request a non-emergency role for that account.
 func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (identity, error) {
 	none := identity{account: account}
-	if roleFor(a.Connection, a.host, account) == "" || !a.updateBriefly(ctx) {
+	if roleFor(a.Connection, a.host, account, false) == "" || !a.updateBriefly(ctx) {
 		return none, nil
 	}
 	if err := a.allowQuestions(ctx); err != nil {

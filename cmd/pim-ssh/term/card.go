@@ -34,6 +34,7 @@ type Field struct {
 	Join   string // if set, a terminal joins the lines with this separator instead of line breaks
 
 	Verbatim bool // do not convert times to local time, because they are part of a command or name
+	IsShell  bool // with Quoted: the lines are shell commands, in which every space and backslash matters
 
 	// The following options apply to web pages.
 	InSummary  bool // the request page already shows this field in its summary
@@ -125,11 +126,29 @@ func (f Field) wrapped(columns int) []string {
 	}
 	var lines []string
 	for _, line := range f.Lines {
-		for _, part := range wrapSudo(line, columns, Block) {
+		parts := wrapSudo(line, columns, Block)
+		if f.IsShell {
+			parts = shellRows(line, columns)
+		}
+		for _, part := range parts {
 			lines = append(lines, strings.TrimRight(bar+part, " "))
 		}
 	}
 	return lines
+}
+
+// shellRows splits a command into full rows. Each but the last ends with a mark, because a line break would mean
+// something to a shell, and a space before it would be invisible.
+func shellRows(command string, columns int) (rows []string) {
+	const mark = "↩"
+	for rest := escapeKeepingBackslash(command); ; {
+		cut := fit(rest, columns-width(mark))
+		if cut == len(rest) {
+			return append(rows, rest)
+		}
+		rows = append(rows, rest[:cut]+mark)
+		rest = rest[cut:]
+	}
 }
 
 func pad(safe string, columns int) string {

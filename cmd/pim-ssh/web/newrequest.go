@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
@@ -87,6 +88,9 @@ func (s *server) readAsk(ctx context.Context, c *cli.Connection, query url.Value
 
 	if err := requests.CheckEligible(c, name); err != nil {
 		return content{}, err
+	}
+	if c.Policy().Roles[name].CommandsOnly {
+		return content{}, broker.Refuse(broker.Denied, "command-required", name)
 	}
 	enrolled, err := c.Hosts(ctx)
 	if err != nil {

@@ -77,7 +77,7 @@ func (s *server) readRequest(ctx context.Context, c *cli.Connection, query url.V
 		collectCertificate(ctx, c, r)
 		p.Logins = requests.Logins(ctx, c, r)
 		p.Again = againLink(c, current)
-		if requestview.StatusOf(current, c.Clock()) == requestview.Active && !hasPendingExtension {
+		if requestview.StatusOf(current, c.Clock()) == requestview.Active && !hasPendingExtension && !r.IsCommand() {
 			p.offerExtension(c, r)
 		}
 	case r.State(c.Clock()) == api.Pending:
@@ -102,9 +102,9 @@ func (p *requestPage) offerExtension(c *cli.Connection, r client.Request) {
 }
 
 // againLink returns a link for requesting the same access as r again: the request form, filled in with r's values. It
-// returns "" if r is still pending, scheduled or active, or if the user is no longer eligible for the role.
+// returns "" if r is for a command, or still pending, scheduled or active, or if the user is no longer eligible.
 func againLink(c *cli.Connection, r client.Request) string {
-	if requestview.IsOpen(r, c.Clock()) || !c.Policy().Eligible(c.Person(), r.Role) {
+	if r.IsCommand() || requestview.IsOpen(r, c.Clock()) || !c.Policy().Eligible(c.Person(), r.Role) {
 		return ""
 	}
 	return "ask?" + url.Values{"role": {string(r.Role)}, "hosts": {cmp.Or(cli.List(r.Hosts), cli.Labels(r.Labels))},
