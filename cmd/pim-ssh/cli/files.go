@@ -28,7 +28,7 @@ func WriteFile(path string, data []byte, mode fs.FileMode) error {
 // RewriteFile atomically replaces the content of a file that the user maintains. If path is a symbolic link, it
 // replaces the link's target. It preserves the file's mode, and also its owner and group where permitted.
 func RewriteFile(path string, data []byte) error {
-	path = followLinks(path)
+	path = FollowLinks(path)
 	info, err := os.Stat(path)
 	if err != nil {
 		return WriteFile(path, data, 0o600)
@@ -37,7 +37,8 @@ func RewriteFile(path string, data []byte) error {
 	return WriteFile(path, data, info.Mode().Perm())
 }
 
-func followLinks(path string) string {
+// FollowLinks resolves the symbolic links in a path, if the file exists.
+func FollowLinks(path string) string {
 	target, _ := filepath.EvalSymlinks(path) // "" if there is no such file
 	return cmp.Or(target, path)
 }
@@ -46,7 +47,7 @@ func followLinks(path string) string {
 // locking is not possible, as on some network file systems, it locks nothing.
 func (e *Env) LockFile(ctx context.Context, path string) (io.Closer, error) {
 	for attempt := 0; ; attempt++ {
-		lock, isBusy := tryLock(followLinks(path))
+		lock, isBusy := tryLock(FollowLinks(path))
 		if !isBusy {
 			return lock, nil
 		}

@@ -3,8 +3,10 @@ package policy
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"io"
+	"slices"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
@@ -33,8 +35,8 @@ func ProposeEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change
 // asks before signing, and writes the file only once the brokers have the revision. If the brokers already have the
 // change, nothing is signed. Edit prints only to stderr.
 //
-// If the file matches an older revision, Edit also brings it up to date. A file with any other difference from the
-// current policy is refused.
+// If the file is outdated, Edit also brings it up to date. If its owner changed it back to an older revision, that stays
+// in the file and is not published. A file with any other difference from the current policy is refused.
 func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) (Outcome, error) {
 	lock, err := takeTurn(ctx, c, flags)
 	if err != nil {
@@ -63,13 +65,10 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	if err != nil {
 		return Outcome{}, err
 	}
-	// The file matches an older revision, so the edit also brings it up to date. Say so before signing, because the
-	// user may have gone back to the older content on purpose.
-	if p.wasOutdated {
-		current := p.chain.Current()
-		says := p.before.Next(p.chain, current.Expires)
+	// Say this before signing, because the user may have gone back to the older content on another computer.
+	if len(p.missed) > 0 {
 		c.Term.Warn("%s is an older revision, so it also gets these published changes: %s", p.before.path,
-			summary.Some(policyfile.Difference(&says, current), "; "))
+			summary.Some(p.missed, "; "))
 	}
 
 	custodians, err := findCustodians(ctx, c, flags.CustodianKeys, &p.after.Document)
@@ -83,7 +82,7 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 		if !file.HasLifetime {
 			file.Lifetime = keptTerm(ctx, c)
 		}
-		if p.sent, err = submit(ctx, c, p.chain, file, signFlags{SignFlags: flags.SignFlags, isEdit: true}); err != nil {
+		if p.sent, err = submit(ctx, c, p.chain, file, signFlags{SignFlags: flags.SignFlags, isEdit: true, choseTerm: p.changesTerm()}); err != nil {
 			return Outcome{}, err
 		}
 	}
@@ -119,6 +118,9 @@ func sourceToEdit(c *cli.Connection, flags EditFlags) (source, error) {
 		return exported(c.Chain())
 	}
 	s, err := readSource(sourcePath(c.Env, flags.Path))
+	if err == nil {
+		s.recall(c.Env, c.Chain())
+	}
 	if !flags.FileIsOptional || flags.Path != "" {
 		return s, err
 	}
@@ -140,16 +142,16 @@ func CheckEditable(ctx context.Context, c *cli.Connection, flags EditFlags, chan
 
 // plannedEdit is a change that has been checked, and not yet signed or written.
 type plannedEdit struct {
-	chain         policy.Chain // the policy history that the edit is based on
-	before, after source
-	// wasOutdated is true if policy.yaml still matched an older revision. The edit then also adds the changes that were
-	// published since.
-	wasOutdated bool
-	sent        revision // the revision at the brokers that contains this change; zero if they have none yet
+	chain       policy.Chain // the policy history that the edit is based on
+	before      source       // the file as it was read
+	base, after source       // the text that the change applies to, and the result, which is signed
+	kept        source       // if the file has gone back, the text to write instead of after
+	missed      []string     // the published changes that base has and before lacks
+	sent        revision     // the revision at the brokers that contains this change; zero if they have none yet
 }
 
 func (p plannedEdit) changesTerm() bool {
-	return p.after.Lifetime != p.before.Lifetime || p.after.HasLifetime != p.before.HasLifetime
+	return p.after.Lifetime != p.base.Lifetime || p.after.HasLifetime != p.base.HasLifetime
 }
 
 func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) (p plannedEdit, err error) {
@@ -167,24 +169,28 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	chain := c.Chain()
 	p.chain = chain
 
-	p.after, err = p.before.with(change)
-	if !p.before.isInForce(chain) && (err != nil || !p.after.differsOnlyBy(change, chain)) {
-		current, ok := p.before.caughtUp(chain)
-		if !ok {
-			return p, notInForce(c, p.before, waiting)
+	p.base = p.before
+	edited, err := p.before.with(change)
+	switch {
+	case p.before.isInForce(chain), err == nil && edited.differsOnlyBy(change, chain):
+	case !p.catchUp():
+		return p, notInForce(c, p.before, waiting)
+	case p.before.wentBack:
+		p.missed = nil
+		p.kept = edited
+		if err != nil { // for example, the change is about a user whom the file no longer lists
+			p.kept = p.before
 		}
-		p.wasOutdated = true
-		p.after, err = current.with(change)
 	}
-	if err != nil {
+	p.catchUpTerm(ctx, c)
+	if p.after, err = p.base.with(change); err != nil {
 		return p, err
 	}
 
 	switch announced := c.Announced(); {
 	case p.changesTerm() && waiting == nil: // a new validity period always needs a new revision
 	case p.after.isInForce(chain) && !p.changesTerm():
-		number := chain.Ref().Revision
-		p.sent = revision{before: chain.Until(number - 1), doc: chain.Current(), proof: chain.Proof(number)}
+		p.sent = currentRevision(chain)
 	case announced != nil && len(p.after.changesTo(chain, *announced.Next)) == 0:
 		p.sent = revision{before: chain, doc: announced.Next, proof: announced.Proof}
 	case waiting != nil && len(p.after.changesTo(chain, *waiting.Next)) == 0:
@@ -193,6 +199,39 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 		return p, anotherIsWaiting(c, waiting)
 	}
 	return p, nil
+}
+
+// catchUp brings p.base up to date, and reports whether that was possible.
+func (p *plannedEdit) catchUp() bool {
+	base, ok := p.before.caughtUp(p.chain)
+	if ok {
+		current := p.chain.Current()
+		says := p.before.Next(p.chain, current.Expires)
+		p.base = base
+		p.missed = policyfile.Difference(&says, current)
+	}
+	return ok
+}
+
+// catchUpTerm updates "expires" in p.base, if a revision that the file has missed chose another term.
+func (p *plannedEdit) catchUpTerm(ctx context.Context, c *cli.Connection) {
+	matched := p.before.matched.Revision
+	isBehind := len(p.missed) > 0 || (matched > 0 && matched < p.chain.Ref().Revision)
+	if !isBehind || !p.base.HasLifetime {
+		return
+	}
+	term, differs := otherTerm(ctx, c, p.base.Lifetime)
+	if !differs {
+		return
+	}
+	base, err := p.base.with(func(e *policyfile.Editor, _ *policy.Document) error {
+		e.Set(days(term), "expires")
+		return nil
+	})
+	if err == nil { // otherwise warnOfChangedTerm reports the difference
+		p.base = base
+		p.missed = slices.Insert(p.missed, 0, "expires: "+days(term))
+	}
 }
 
 // differsOnlyBy reports whether the given change is the only difference between the file and the current policy. That
@@ -210,14 +249,26 @@ func (s source) differsOnlyBy(change Change, chain policy.Chain) bool {
 
 // write updates the file after the brokers have received the revision.
 func (p plannedEdit) write(c *cli.Connection) error {
-	if bytes.Equal(p.after.text, p.before.text) {
-		return nil
+	path := p.before.path
+	text := p.after.text
+	record := lastMatch{Policy: p.sent.ref()}
+	if p.kept.text != nil {
+		text = p.kept.text
+		if changes := p.kept.changesTo(p.chain, *p.sent.doc); len(changes) > 0 {
+			record = lastMatch{p.before.matched, sha256.Sum256(text)}
+			c.Term.Warn("warning: these changes in %s are NOT published: %s\n  to publish them: pim-ssh policy propose %s",
+				path, summary.Some(changes, "; "), cli.ShellWord(path))
+		}
 	}
-	if err := p.before.replace(p.after.text); err != nil {
-		return cli.Invalid("run this command again; it will only update the file", "the brokers have revision %d, but %s "+
-			"was not updated: %v", p.sent.doc.Revision, p.after.path, err)
+
+	if !bytes.Equal(text, p.before.text) {
+		if err := p.before.replace(text); err != nil {
+			return cli.Invalid("run this command again; it will only update the file", "the brokers have revision %d, but %s "+
+				"was not updated: %v", p.sent.doc.Revision, path, err)
+		}
+		c.Term.Info("updated %s", path)
 	}
-	c.Term.Info("updated %s", p.after.path)
+	record.save(c.Env, path)
 	return nil
 }
 

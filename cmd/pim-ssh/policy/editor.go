@@ -54,7 +54,7 @@ func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 		return err
 	}
 
-	start := p.after
+	start := p.base
 	draft, err := os.CreateTemp("", "policy-*.yaml")
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 	return cmp.Or(err, os.Remove(draft.Name()))
 }
 
-// planByHand prepares an edit in the user's editor. The text that the editor starts with is returned in p.after.
+// planByHand prepares an edit in the user's editor. The text that the editor starts with is returned in p.base.
 func planByHand(ctx context.Context, c *cli.Connection, flags EditFlags) (p plannedEdit, err error) {
 	if err := checkSteward(c); err != nil {
 		return p, err
@@ -94,23 +94,19 @@ func planByHand(ctx context.Context, c *cli.Connection, flags EditFlags) (p plan
 		return p, err
 	}
 	p.chain = c.Chain()
-	p.after = p.before
-	if p.before.isInForce(p.chain) {
-		return p, nil
-	}
-
-	if current, ok := p.before.caughtUp(p.chain); ok {
-		p.after = current
-	} else {
+	p.base = p.before
+	if p.before.wentBack || (!p.before.isInForce(p.chain) && !p.catchUp()) {
 		c.Term.Warn("warning: %s already differs from the policy in force: %s", p.before.path,
 			summary.Some(p.before.changesTo(p.chain, *p.chain.Current()), "; "))
 	}
+	p.catchUpTerm(ctx, c)
 	return p, nil
 }
 
 // publishEdited proposes the edited policy, unless only comments have changed, and saves the text. If the steward has
 // no policy.yaml, it creates one to keep their comments.
-func (p plannedEdit) publishEdited(ctx context.Context, c *cli.Connection, flags EditFlags) error {
+func (p plannedEdit) publishEdited(ctx context.Context, c *cli.Connection, flags EditFlags) (err error) {
+	record := lastMatch{Policy: p.chain.Ref()}
 	if p.after.isInForce(p.chain) && !p.changesTerm() {
 		c.Term.Info("the policy is unchanged")
 	} else {
@@ -121,24 +117,33 @@ func (p plannedEdit) publishEdited(ctx context.Context, c *cli.Connection, flags
 		if !file.HasLifetime {
 			file.Lifetime = keptTerm(ctx, c)
 		}
-		if err := propose(ctx, c, p.chain, file, signFlags{SignFlags: flags.SignFlags, isEdit: p.before.canCatchUp(p.chain)}); err != nil {
+		r, err := submit(ctx, c, p.chain, file,
+			signFlags{SignFlags: flags.SignFlags, isEdit: p.base.isInForce(p.chain), choseTerm: p.changesTerm()})
+		if err != nil {
 			return err
 		}
+		if err := printProposed(c, r); err != nil {
+			return err
+		}
+		record.Policy = r.ref()
 	}
 
-	if bytes.Equal(p.after.text, p.before.text) {
-		return nil
+	path := p.before.path
+	switch {
+	case bytes.Equal(p.after.text, p.before.text):
+	case !p.before.isExported:
+		err = p.before.replace(p.after.text)
+	default:
+		if path, err = DefaultPath(c.Env); err != nil {
+			return err
+		}
+		c.Term.Info("saving your text, with its comments, in %s", path)
+		err = cli.WriteFile(path, p.after.text, 0o644)
 	}
-	if !p.before.isExported {
-		return p.before.replace(p.after.text)
+	if err == nil && exists(path) {
+		record.save(c.Env, path)
 	}
-
-	path, err := DefaultPath(c.Env)
-	if err != nil {
-		return err
-	}
-	c.Term.Info("saving your text, with its comments, in %s", path)
-	return cli.WriteFile(path, p.after.text, 0o644)
+	return err
 }
 
 // editUntilValid runs the editor, and offers to reopen it at the first error until the file is valid.

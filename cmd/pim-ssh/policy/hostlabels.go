@@ -35,6 +35,7 @@ func ProposeLabels(ctx context.Context, c *cli.Connection, flags EditFlags, rela
 	if err != nil && isNamed {
 		return err
 	}
+	s.recall(c.Env, base)
 	editsFile := s.HasHostLabels && (isNamed || s.canCatchUp(base))
 	if !editsFile {
 		file.Lifetime = keptTerm(ctx, c)

@@ -27,11 +27,12 @@ type personChange struct {
 	isRemoval, block    bool
 	why                 string
 
-	path   string
-	person statement.Person
-	before policy.Document
-	after  policy.Document
-	editor *policyfile.Editor
+	path     string
+	original source // the file before an edit that is not proposed
+	person   statement.Person
+	before   policy.Document
+	after    policy.Document
+	editor   *policyfile.Editor
 }
 
 // SubjectUsage is the help text of --subject.
@@ -121,11 +122,17 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	if c.propose {
 		return c.publish(ctx, env, edit)
 	}
-	if err := c.editFile(ctx, env, edit); err != nil || len(removedKeys(&c.before, &c.after)) == 0 {
+	if err := c.editFile(ctx, env, edit); err != nil {
 		return err
 	}
-	joined, _ := env.Connect(ctx) // On error the connection is nil. That is fine, because editing the file works without a deployment.
-	warnOfRemovedKeys(ctx, env, joined, &c.before, &c.after)
+	// Ignore errors from connecting, because editing the file works without a deployment.
+	if len(removedKeys(&c.before, &c.after)) > 0 {
+		joined, _ := env.Connect(ctx)
+		warnOfRemovedKeys(ctx, env, joined, &c.before, &c.after)
+	}
+	if joined, err := env.Offline(); err == nil {
+		c.original.rememberMatch(joined)
+	}
 	return nil
 }
 
@@ -179,6 +186,7 @@ func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() e
 	if err != nil {
 		return err
 	}
+	c.original = before
 	text, changes, err := c.apply(before, edit)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -20,6 +21,7 @@ const signAFile = "sign a file instead: pim-ssh policy sign policy.yaml, and pas
 
 func proposeCommand(env *cli.Env) *cobra.Command {
 	var flags signFlags
+	var expected uint64
 	cmd := &cobra.Command{
 		Use:   "propose [FILE]",
 		Short: "sign a policy.yaml and publish it, or send it to other stewards",
@@ -46,7 +48,11 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return cli.Invalid(exportHint(path), "%v", err)
 			}
+			isConditional := cmd.Flags().Changed("if-revision")
 			if isChainFile(data) {
+				if isConditional {
+					return cli.Usage("leave out --if-revision", "%s is signed, so it already names the revision that it follows", path)
+				}
 				return apply(cmd.Context(), env, path, data)
 			}
 
@@ -61,11 +67,53 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			_ = lock.Close() // do not block other commands during the confirmation prompt
-			return propose(cmd.Context(), c, c.Chain(), file, flags)
+
+			var r revision
+			if isConditional {
+				r, err = submitIfAt(cmd.Context(), c, expected, file, flags)
+			} else {
+				r, err = submit(cmd.Context(), c, c.Chain(), file, flags)
+			}
+			if err != nil {
+				return err
+			}
+			lastMatch{Policy: r.ref()}.save(env, path)
+			return printProposed(c, r)
 		},
 	}
+	cmd.Flags().Uint64Var(&expected, "if-revision", 0, "exit with 7 unless revision `N` is in force, and sign only if needed")
 	flags.addProposeFlags(cmd)
 	return cmd
+}
+
+// submitIfAt is submit for a job that made the file from the expected revision. It keeps that revision's term, unless
+// the file sets one. If the file changes nothing, it returns that revision, until half of its term has passed.
+func submitIfAt(ctx context.Context, c *cli.Connection, expected uint64, file policyfile.File, flags signFlags) (revision, error) {
+	chain := c.Chain()
+	if now := chain.Ref().Revision; now != expected {
+		return revision{}, broker.Refusef(broker.Conflict, "start again from: pim-ssh policy show",
+			"the policy in force is revision %d, not %d, so nothing was signed", now, expected)
+	}
+	if err := checkSteward(c); err != nil {
+		return revision{}, err
+	}
+
+	term, differs := otherTerm(ctx, c, file.Lifetime)
+	// Do not renew while a signed revision waits for its delay, because that would discard it.
+	isDue := chain.Current().Expires.Sub(c.Clock()) < cmp.Or(term, file.Lifetime)/2 && c.WaitingRevision() == nil
+	if isDue || (differs && file.HasLifetime) || flags.pinHosts || flags.upgrade || !(source{File: file}).isInForce(chain) {
+		if !file.HasLifetime {
+			file.Lifetime = keptTerm(ctx, c)
+		}
+		return submit(ctx, c, chain, file, flags)
+	}
+	c.Term.Info("the policy is unchanged, so nothing was signed")
+	return currentRevision(chain), nil
+}
+
+func currentRevision(chain policy.Chain) revision {
+	number := chain.Ref().Revision
+	return revision{before: chain.Until(number - 1), doc: chain.Current(), proof: chain.Proof(number)}
 }
 
 func renewCommand(env *cli.Env) *cobra.Command {
@@ -103,6 +151,7 @@ func renewCommand(env *cli.Env) *cobra.Command {
 			// list applies under all later revisions too.
 			file.Document.Pins = nil
 			flags.isEdit = true
+			flags.choseTerm = isChosen
 			return propose(cmd.Context(), c, c.Chain(), file, flags)
 		},
 	}

@@ -98,7 +98,12 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 	if err := write(term.New(&text, io.Discard, term.Options{})); err != nil {
 		return err
 	}
-	return saveExport(c.Env, out, text.Bytes(), replace)
+	if err := saveExport(c.Env, out, text.Bytes(), replace); err != nil || c.JSON() {
+		return err
+	}
+	lastMatch{Policy: c.Chain().Until(number).Ref()}.save(c.Env, out)
+	c.Term.Value(fmt.Sprint(number))
+	return nil
 }
 
 // saveExport writes the --out file. It overwrites different content only if replace is set, and then keeps a backup.

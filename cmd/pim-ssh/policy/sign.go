@@ -44,7 +44,8 @@ type signFlags struct {
 
 	// isEdit is true if the revision was made by applying one change to the current policy. It is false if the user
 	// supplied a whole policy.yaml, which may be outdated and so undo other stewards' changes.
-	isEdit bool
+	isEdit    bool
+	choseTerm bool // the user asked for the revision's term in this command
 }
 
 // signedJSON is what policy sign prints with -o json.
@@ -162,7 +163,7 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 	if unpinned != "" {
 		env.Term.Warn("%s\n  to pin them, in this revision or a later one: pim-ssh policy propose --pin-hosts", unpinned)
 	}
-	j.warnOfChangedTerm(ctx, env, r, file.Lifetime)
+	j.warnOfChangedTerm(ctx, env, r, file.Lifetime, flags.choseTerm)
 	printRemarks(env.Term.Warn, "warning", file.Joined)
 	return r, nil
 }

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -48,6 +49,9 @@ type source struct {
 	policyfile.File
 
 	isExported bool // the text was generated from the current policy, and path is only a name for messages
+
+	matched  statement.PolicyRef // the revision that the file last matched, if known
+	wentBack bool                // the file was changed back to a revision before that, so it is edited and not outdated
 }
 
 func readSource(path string) (source, error) {
@@ -111,9 +115,10 @@ func (s source) with(change Change) (source, error) {
 }
 
 // caughtUp brings an outdated policy.yaml up to date, by applying the changes that were published since. It returns
-// false if the file has unpublished changes of its own, or cannot be edited automatically.
+// false if the file has unpublished changes of its own, or cannot be edited automatically. The exception is a file that
+// has gone back: the result then lacks its changes, and must not replace it.
 func (s source) caughtUp(chain policy.Chain) (source, bool) {
-	if _, distance := nearestRevision(chain, s.Next(chain, 0)); distance > 0 {
+	if _, distance := nearestRevision(chain, s.Next(chain, 0)); distance > 0 && !s.wentBack {
 		return s, false
 	}
 	// Make up to two passes. Changing one value can change the default of another setting that the file omits, and the

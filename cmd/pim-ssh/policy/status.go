@@ -60,6 +60,7 @@ func statusCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			s.recall(env, p.chain)
 			return printStatus(env, s, p)
 		},
 	}
@@ -143,7 +144,7 @@ func (p published) compare(env *cli.Env, s source) (state string, matches uint64
 
 	path := cli.ShellWord(s.path)
 	replace := "pim-ssh policy show --replace --out " + path
-	if base, distance := nearestRevision(p.chain, s.Next(p.chain, 0)); distance == 0 {
+	if base, distance := nearestRevision(p.chain, s.Next(p.chain, 0)); distance == 0 && !s.wentBack {
 		return "outdated", base.Revision, refuse("get the newer file, for example with git pull; or else update this one, "+
 			"keeping its comments: pim-ssh policy edit --policy "+path+"; or replace it: "+replace, "it is the older revision %d", base.Revision)
 	}

@@ -36,6 +36,14 @@ func currentTerm(ctx context.Context, c *cli.Connection) (term statement.Seconds
 	return wholeDays(max(doc.Expires.Sub(min(shown.Current.Received, c.Clock())), 0)), true
 }
 
+// otherTerm returns the current revision's validity period, and reports whether it is known to differ from term. It may
+// be a little shorter, because it looks too short if collecting the signatures took days.
+func otherTerm(ctx context.Context, c *cli.Connection, term statement.Seconds) (current statement.Seconds, differs bool) {
+	current, _ = currentTerm(ctx, c)
+	term = wholeDays(term)
+	return current, current > 0 && (current > term || current < term-min(7*statement.Day, term/4))
+}
+
 // keptTerm returns the validity period for a new revision that does not set one. It keeps the current revision's period
 // if possible.
 func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
@@ -60,18 +68,15 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 }
 
 // warnOfChangedTerm warns about two changes to how long the policy is valid. One is that the new revision expires
-// earlier than the current one. The other is that a custom validity period is reset to the default, because the file
-// has no "expires" setting. Files written by "policy show" lack that setting.
-func (j joined) warnOfChangedTerm(ctx context.Context, env *cli.Env, r revision, term statement.Seconds) {
+// earlier than the current one. The other is that the file undoes a custom validity period, because it has a longer
+// "expires" setting or none. Files written by "policy show" lack that setting.
+func (j joined) warnOfChangedTerm(ctx context.Context, env *cli.Env, r revision, term statement.Seconds, isChosen bool) {
 	if r.doc.Revision == 1 {
 		return
 	}
 	before := r.before.Current()
-	if c := j.connection(); c != nil && term == policyfile.Lifetime && c.Chain().Ref() == r.before.Ref() {
-		// Warn if the current revision's validity period differs from the default, but allow it to be up to a week
-		// shorter. We measure the period from when the brokers received the revision, so it looks too short if
-		// collecting the signatures took days.
-		if was, known := currentTerm(ctx, c); known && was > 0 && (was > term || was < term-7*statement.Day) {
+	if c := j.connection(); c != nil && !isChosen && c.Chain().Ref() == r.before.Ref() {
+		if was, differs := otherTerm(ctx, c, term); differs && (was < term || term == policyfile.Lifetime) {
 			env.Term.Warn("warning: this changes the policy's term from %s to %s; to keep it, write in policy.yaml: "+
 				"expires: %[1]s", days(was), days(term))
 			return
