@@ -50,6 +50,9 @@ type Stream struct {
 
 // Watch opens the stream of frames that follow the given audit log index. If the index is nil, the stream starts at the
 // beginning.
+//
+// Do not use it to copy the audit log. It silently skips the events that the user may not read at that moment, and
+// those whose indexes a restore has reused. Use the SIEM export or pim-ssh audit export instead.
 func (c *Client) Watch(ctx context.Context, after *uint64) (*Stream, error) {
 	var stream *Stream
 	err := c.eachBroker(func(address string) (err error) {

@@ -157,17 +157,19 @@ func (s *Selection) Covered() summary.Question {
 	return q
 }
 
+// firstAfterBackup returns the index of the first event that a restore wrote. That need not be the restore's own event:
+// it first logs newer policy revisions again, and dates them after their delay.
+func firstAfterBackup(restore *event.EpochBegun) uint64 {
+	if backup, isStated := summary.Body[statement.Restore](restore.Proof).BackupEnd(); isStated {
+		return min(restore.Index, backup.Events)
+	}
+	return restore.Index
+}
+
 // lastKeptBy returns the time of the last event in the backup that was restored, or zero if it cannot be read. It skips
 // events that are dated after the restore, because the brokers' clocks were wrong then.
 func (s *Selection) lastKeptBy(restore *event.EpochBegun) statement.Time {
-	// The events just before the restore need not be from the backup. A restore logs newer policy revisions again, and
-	// dates them after their delay.
-	end := restore.Index
-	if backup, isStated := summary.Body[statement.Restore](restore.Proof).BackupEnd(); isStated {
-		end = min(end, backup.Events)
-	}
-
-	for index := end; index > 0; index-- {
+	for index := firstAfterBackup(restore); index > 0; index-- {
 		e, err := s.event(index - 1)
 		if err != nil {
 			break

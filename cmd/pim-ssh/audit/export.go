@@ -58,7 +58,7 @@ func export(s *reader.Selection, format string, to io.Writer) error {
 		_ = cells.Write(summary.CSVHeader()) // Flush returns the error
 	}
 
-	err := s.Each(func(_ event.Event, row summary.Event) error {
+	err := s.EachUnique(func(_ event.Event, row summary.Event) error {
 		switch format {
 		case "csv":
 			row.What += row.ByPasskey()
