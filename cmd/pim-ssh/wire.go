@@ -59,6 +59,7 @@ func run(env *cli.Env, args []string) int {
 
 	env.ShowError(err)
 	env.SaveRefusal(err)
+	env.WriteErrorFile(err)
 	ssh.UpdateHostList(env)
 	// During one login, ssh runs "pim-ssh match" and then "pim-ssh known-hosts". Skip the warning in the second, so
 	// that it does not appear twice.

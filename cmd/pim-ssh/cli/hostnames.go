@@ -39,7 +39,7 @@ func FindHost(hosts map[statement.HostName]client.Host, asked string) (client.Ho
 
 // NotEnrolled is the error for an unknown host, with the nearest of the known names.
 func NotEnrolled(asked string, known []string) error {
-	return Missing("pim-ssh roles", "no host %s is enrolled%s", asked, DidYouMean(asked, known))
+	return WithCode("host-missing", Missing("pim-ssh roles", "no host %s is enrolled%s", asked, DidYouMean(asked, known)))
 }
 
 // HostAddress returns the address that ssh connects to: the host's name if its enrolment token lists that as an

@@ -27,11 +27,12 @@ const eligibilityNotice = 14 * statement.Day
 func CheckEligible(c *cli.Connection, role statement.RoleName) error {
 	doc := c.Policy()
 	if _, known := doc.Roles[role]; !known {
-		return cli.Missing("pim-ssh roles", "no such role: %s%s", role,
-			cli.DidYouMean(string(role), cli.RoleNames(doc)))
+		return cli.WithCode("role-missing", cli.Missing("pim-ssh roles", "no such role: %s%s", role,
+			cli.DidYouMean(string(role), cli.RoleNames(doc))))
 	}
 	if !doc.Eligible(c.Person(), role) {
-		return cli.Missing(groupsHint(c, "pim-ssh roles", doc.Roles[role].AskerNames()), "you are not eligible for %s", role)
+		return cli.WithCode("not-eligible",
+			cli.Missing(groupsHint(c, "pim-ssh roles", doc.Roles[role].AskerNames()), "you are not eligible for %s", role))
 	}
 	return nil
 }
@@ -69,7 +70,7 @@ func checkHostNames(ctx context.Context, c *cli.Connection, where roleScope, enr
 			return err
 		}
 		if suggestion := cli.DidYouMean(string(name), c.SimilarHosts(ctx, string(name))); suggestion != "" {
-			return cli.Missing("pim-ssh roles", "no such host: %s%s", name, suggestion)
+			return cli.WithCode("host-missing", cli.Missing("pim-ssh roles", "no such host: %s%s", name, suggestion))
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/rolehint"
 	"pim-ssh/broker/policy/policyfile"
@@ -218,10 +219,15 @@ func newRequest(c *cli.Connection, flags requestFlags, role statement.RoleName,
 }
 
 // submitOrResume submits a request. If the user already has an identical pending request, it waits for that one
-// instead.
+// instead. If one was decided after its wait had timed out, it reports that decision.
 func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Request, flags requestFlags) error {
 	if same, _ := findPending(ctx, c, body); same != nil {
 		return resume(ctx, c, *same, flags)
+	}
+	if !flags.cleansUp && flags.filed == nil {
+		if same := findTimedOut(ctx, c, body); same != nil {
+			return resume(ctx, c, *same, flags)
+		}
 	}
 
 	if err := checkBudget(ctx, c, body); err != nil {
@@ -308,6 +314,14 @@ func (f requestFlags) longestWait(most statement.Seconds) (time.Duration, error)
 	return min(d, most).Std(), err
 }
 
+// remainingWait is longestWait for a request that was made earlier. No timeout may hide a decision that is already there.
+func (f requestFlags) remainingWait(c *cli.Connection, r client.Request) (time.Duration, error) {
+	if r.State(c.Clock()) != api.Pending {
+		return time.Minute, nil
+	}
+	return f.longestWait(r.Expires.Sub(c.Clock()))
+}
+
 // findPending returns the user's identical pending request, if any. A different start, duration or reason makes it a
 // new request, because approvers have to see that.
 func findPending(ctx context.Context, c *cli.Connection, body statement.Request) (*client.Request, error) {
@@ -319,11 +333,17 @@ func requestsTheSame(a, b statement.Request) bool {
 		a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket && a.Extends == b.Extends && a.Command == b.Command
 }
 
-// resume waits for a request that is pending already.
+// resume waits for a request that was made earlier, or reports its outcome.
 func resume(ctx context.Context, c *cli.Connection, r client.Request, flags requestFlags) error {
-	c.Term.Info("you made the same request %s ago, for %s; it is still pending",
-		cli.RoughDuration(c.Clock().Sub(r.Created)), cli.Duration(r.Duration))
-	timeout, err := flags.longestWait(r.Expires.Sub(c.Clock()))
+	outcome := "is still pending"
+	if r.State(c.Clock()) != api.Pending {
+		outcome = "has been decided"
+		flags.noWait = false
+		r.Needs = nil
+	}
+	c.Term.Info("you made the same request %s ago, for %s; it %s",
+		cli.RoughDuration(c.Clock().Sub(r.Created)), cli.Duration(r.Duration), outcome)
+	timeout, err := flags.remainingWait(c, r)
 	if err != nil {
 		return err
 	}
@@ -405,22 +425,24 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		c.Term.Info("if nobody answers, press Ctrl-C and run ssh again to choose the emergency role")
 	}
 
-	waiting, cancel := context.WithTimeoutCause(ctx, timeout, &cli.TimedOut{Request: r.ID()})
-	defer cancel()
-	printed := 0
-	granted, err := c.Wait(waiting, r, func(r client.Request) { printed = printApprovals(c, r, printed) })
+	granted, err := awaitDecision(ctx, c, r, timeout)
 	if err != nil {
 		// If the request was denied, was withdrawn or has expired, suggest the command that requests the access again.
 		switch broker.KindOf(err) {
 		case broker.Denied, broker.Conflict, broker.Expired:
 			err = cli.WithHint(err, requestCommandLine(r))
+			forgetTimeout(c, string(r.ID()))
 		}
 		if flags.cleansUp {
 			return err
 		}
+		if errors.As(err, new(*cli.TimedOut)) {
+			rememberTimeout(c, r)
+		}
 		return errors.Join(err, saveKeyIfOpen(c, err, r, private))
 	}
 
+	forgetTimeout(c, string(r.ID()))
 	if granted.Admin != "" {
 		return printAdminGrant(c, granted)
 	}
@@ -435,6 +457,18 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		return errors.Join(err, saveKey(c, r, private))
 	}
 	return printGrant(c, granted, where)
+}
+
+// awaitDecision waits until a request is granted, and prints approvals as they arrive.
+func awaitDecision(ctx context.Context, c *cli.Connection, r client.Request, timeout time.Duration) (client.Request, error) {
+	waiting, cancel := context.WithTimeoutCause(ctx, timeout, &cli.TimedOut{Request: r.ID()})
+	defer cancel()
+	printed := 0
+	r, err := c.Wait(waiting, r, func(r client.Request) { printed = printApprovals(c, r, printed) })
+	if r.State(c.Clock()) == api.Denied {
+		err = cli.WithCode("request-denied", err)
+	}
+	return r, err
 }
 
 // saveKeyIfOpen is called when waiting for a decision has failed with the error in reason. After a timeout, Ctrl-C or a

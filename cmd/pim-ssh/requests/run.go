@@ -233,23 +233,18 @@ func (r *commandRun) chooseRole(ctx context.Context, named statement.RoleName) (
 	case len(roles) > 0 && r.flags.prompts && term.IsTerminal(r.c.Stderr):
 		return chooseRole(ctx, r.c, roles, nil)
 	case len(roles) == 0 || r.c.Policy().Roles[roles[0]].Emergency:
-		return "", cli.Missing("pim-ssh roles; an emergency role needs --role", "none of your roles gives the account %s on %s",
-			r.command.Account, r.target.Host.Token.Name)
+		return "", cli.WithCode("not-eligible", cli.Missing("pim-ssh roles; an emergency role needs --role",
+			"none of your roles gives the account %s on %s", r.command.Account, r.target.Host.Token.Name))
 	}
 	return roles[0], nil
 }
 
 func (r *commandRun) awaitAndRun(ctx context.Context) error {
 	c := r.c
-	late := &cli.TimedOut{Request: r.filed.ID()}
 	if r.flags.noWait && r.filed.State(c.Clock()) == api.Pending && len(r.filed.Needs) > 0 {
-		late.IsNoWait = true
-		return late
+		return &cli.TimedOut{Request: r.filed.ID(), IsNoWait: true}
 	}
-	waiting, cancel := context.WithTimeoutCause(ctx, r.timeout, late)
-	defer cancel()
-	printed := 0
-	granted, err := c.Wait(waiting, r.filed, func(pending client.Request) { printed = printApprovals(c, pending, printed) })
+	granted, err := awaitDecision(ctx, c, r.filed, r.timeout)
 	if err != nil {
 		return err
 	}

@@ -130,7 +130,7 @@ func (s roleScope) byName(role statement.RoleName, hosts map[statement.HostName]
 			if name == "all" || name == "any" {
 				hint = requestForAll(role)
 			}
-			return nil, cli.Missing(hint, "no such host: %s", name)
+			return nil, cli.WithCode("host-missing", cli.Missing(hint, "no such host: %s", name))
 		}
 		if !slices.Contains(reached, name) {
 			return nil, cli.Missing("pim-ssh roles", "role %s does not cover host %s", role, name)

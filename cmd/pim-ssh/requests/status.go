@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
@@ -23,7 +24,8 @@ import (
 
 // StatusCommand is pim-ssh status.
 func StatusCommand(env *cli.Env) *cobra.Command {
-	var all, history bool
+	var all, history, wait bool
+	var flags requestFlags
 	cmd := &cobra.Command{
 		Use:   "status [ID]",
 		Short: "show your requests and grants",
@@ -39,8 +41,15 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 			if history && len(args) > 0 {
 				return cli.Usage("pim-ssh status --history", "--history lists all your requests, and takes no ID")
 			}
+			wait = wait || flags.timeout != ""
+			if wait && len(args) == 0 {
+				return cli.Usage("pim-ssh status ID --wait", "name the request to wait for")
+			}
 
 			c, err := env.Connect(cmd.Context())
+			if err == nil && wait {
+				err = awaitID(cmd.Context(), c, args[0], flags)
+			}
 			if err != nil {
 				return err
 			}
@@ -57,7 +66,25 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 
 	cmd.Flags().BoolVar(&all, "all", false, "include requests and grants that ended in the last hour")
 	cmd.Flags().BoolVar(&history, "history", false, "list your requests of the last 90 days, with the approvers' answers")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the decision on ID, and fail unless it is granted")
+	cmd.Flags().StringVar(&flags.timeout, "timeout", "", "like --wait, but for at most this `DURATION`")
 	return cmd
+}
+
+// awaitID waits for the decision on a request. It returns nil only if there is a grant that has not ended.
+func awaitID(ctx context.Context, c *cli.Connection, id string, flags requestFlags) error {
+	r, err := c.Find(ctx, id)
+	if err != nil {
+		return err
+	}
+	timeout, err := flags.remainingWait(c, r)
+	if err != nil {
+		return err
+	}
+	if r, err = awaitDecision(ctx, c, r, timeout); err != nil || requestview.IsOpen(r, c.Clock()) {
+		return err
+	}
+	return broker.Refusef(broker.Expired, "pim-ssh show "+id, "%s was granted, but has ended", id)
 }
 
 // listStatus lists the user's own requests and grants.

@@ -1,0 +1,49 @@
+package requests
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
+)
+
+// timedOutDir has an empty file for each request whose wait timed out, named after its ID. Without it, repeating the
+// command after the decision would look like a wish for a second request.
+func timedOutDir(c *cli.Connection) string {
+	state, _ := c.StateDir() // Connect has already used it
+	return filepath.Join(state, "timed-out")
+}
+
+// findTimedOut returns an identical request whose wait timed out, and whose outcome the user has not been told. That
+// lasts while its grant is open or, after a denial, until the request would have expired.
+func findTimedOut(ctx context.Context, c *cli.Connection, body statement.Request) *client.Request {
+	files, _ := os.ReadDir(timedOutDir(c)) // usually, it does not exist
+	for _, file := range files {
+		r, err := c.Find(ctx, file.Name())
+		now := c.Clock()
+		isCurrent := err == nil && (requestview.IsOpen(r, now) || (r.State(now) == api.Denied && now <= r.Expires))
+		if isCurrent && c.Owns(r) && c.CanCertify(r) && requestsTheSame(r.Request, body) {
+			return &r
+		}
+		if !isCurrent && broker.KindOf(err) != broker.Unavailable {
+			forgetTimeout(c, file.Name())
+		}
+	}
+	return nil
+}
+
+func rememberTimeout(c *cli.Connection, r client.Request) {
+	if err := cli.WriteFile(filepath.Join(timedOutDir(c), string(r.ID())), nil, 0o600); err != nil {
+		c.Term.Warn("repeating this command may make a second request: %s", err)
+	}
+}
+
+func forgetTimeout(c *cli.Connection, id string) {
+	_ = os.Remove(filepath.Join(timedOutDir(c), id)) // most requests have no such file
+}
