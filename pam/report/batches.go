@@ -102,7 +102,7 @@ func batchOf(reports []statement.Report, now statement.Time) statement.Report {
 		r = tidied(r, now)
 		batch.At = max(batch.At, r.At)
 		batch.Batch = append(batch.Batch, statement.Routine{What: r.What, Session: r.Session, Service: r.Service,
-			Account: r.Account, At: r.At, Why: r.Why, Command: r.Command, Anchor: r.Anchor})
+			Account: r.Account, At: r.At, Why: r.Why, Command: r.Command, Anchor: r.Anchor, Extra: r.Extra})
 	}
 	return batch
 }

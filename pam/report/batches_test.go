@@ -205,3 +205,12 @@ func TestARunWithoutAGrantLeavesARowOrAGap(t *testing.T) {
 		t.Errorf("reported %+v", got)
 	}
 }
+
+func TestABatchKeepsACommandsExitStatus(t *testing.T) {
+	closed := statement.Report{What: statement.SessionClosed, Extra: statement.ExitExtra(3)}
+	for _, r := range batchOf([]statement.Report{closed}, 1).Each() {
+		if status, _ := r.ExitStatus(); status != 3 {
+			t.Errorf("got %+v", r)
+		}
+	}
+}
