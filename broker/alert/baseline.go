@@ -11,7 +11,7 @@ import (
 
 // baseline describes one user's usual behaviour.
 type baseline struct {
-	Hours      usualHours
+	Hours      usualHours     // without grants for one command
 	Networks   []string       `json:",omitempty"` // the most recently used networks, at most maxNetworks
 	Located    int            `json:",omitzero"`  // the number of activations whose source network is known
 	Denials    int            `json:",omitzero"`  // consecutive denied requests
@@ -19,8 +19,22 @@ type baseline struct {
 	Asked      statement.Time `json:",omitzero"`  // the time of the last request; only for directory users
 	Joined     statement.Time `json:",omitzero"`  // when a revision added the user
 
+	CommandHours usualHours `json:",omitzero"`
+
 	Subject string          `json:",omitzero"` // the SSO subject of the last request or decision
 	Blocked []statement.Key `json:",omitempty"`
+}
+
+// hoursFor returns the hours against which a request is judged. Once a user has had enough shells, their commands do
+// not count for a shell, so that a nightly script does not make a shell at night look usual.
+func (b *baseline) hoursFor(r *Request, enough int) usualHours {
+	hours := b.Hours
+	if r.CommandAs != "" || hours.total() < enough {
+		for i := range 2 * 24 {
+			hours[i/24][i%24] += b.CommandHours[i/24][i%24]
+		}
+	}
+	return hours
 }
 
 const maxNetworks = 64
@@ -112,20 +126,30 @@ type roleUse struct {
 
 // use is the history of one user's use of one role.
 type use struct {
-	Eligible   statement.Time   `json:",omitzero"` // when the user became eligible; 0 if they are not
-	Grants     int              `json:",omitzero"`
-	Last       statement.Time   `json:",omitzero"` // the time of the last grant
-	OnLastDay  int              `json:",omitzero"`
-	BusiestDay int              `json:",omitzero"` // the most grants on any day before the day of Last
-	Approver   statement.Person `json:",omitzero"` // the first approver of the last approved request
-	InARow     int              `json:",omitzero"` // how many requests in a row had Approver as their first approver
-	Unused     bool             `json:",omitzero"` // the unused_role alert has been raised
+	Eligible statement.Time   `json:",omitzero"` // when the user became eligible; 0 if they are not
+	Grants   int              `json:",omitzero"`
+	Last     statement.Time   `json:",omitzero"` // the time of the last grant
+	Approver statement.Person `json:",omitzero"` // the first approver of the last approved request
+	InARow   int              `json:",omitzero"` // how many requests in a row had Approver as their first approver
+	Unused   bool             `json:",omitzero"` // the unused_role alert has been raised
 	// At the user's last grant, the policy did not list them as eligible, as with a member of an SSO group.
 	ByGroup    bool           `json:",omitzero"`
 	Answer     *answer        `json:",omitzero"`
 	LastBackup statement.Time `json:",omitzero"` // when the backup job last completed a run
 	Overdue    statement.Time `json:",omitzero"` // when backup_overdue was last raised
+
+	perDay         `json:",embed"` // without grants for one command
+	CommandsPerDay perDay          `json:",omitzero"`
+	Commands       int             `json:",omitzero"` // how many of Grants were for one command
 }
+
+// perDay counts one kind of grant for the many_activations rule.
+type perDay struct {
+	OnLastDay  int `json:",omitzero"`
+	BusiestDay int `json:",omitzero"` // the most grants on any day before the day of use.Last
+}
+
+func (p perDay) next() perDay { return perDay{BusiestDay: max(p.BusiestDay, p.OnLastDay)} }
 
 func (d *Detector) role(name statement.RoleName) *roleUse {
 	role := getOrAdd(d.Roles, name)

@@ -120,7 +120,7 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 		row = row.WithoutGrant()
 	}
 	if filed, is := e.(*event.RequestFiled); is {
-		d.observeFiled(filed)
+		d.observeFiled(filed, row.CommandAs)
 	} else if r := d.Requests[row.Request]; r != nil {
 		row.Person = r.Person
 		row.Role = r.Role

@@ -120,7 +120,13 @@ func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, 
 	return append(roots, others...)
 }
 
-func (d *Detector) givesRoot(r *Request) bool { return lint.GivesRoot(d.doc.Roles[r.Role]) }
+func (d *Detector) givesRoot(r *Request) bool {
+	role := d.doc.Roles[r.Role]
+	if r.CommandAs != "" {
+		role = role.ForCommand(r.CommandAs)
+	}
+	return lint.GivesRoot(role)
+}
 
 // subjectsOfChanges returns a deduplication key for each change that was left behind on a host. The keys are needed
 // because a host reports the same change once for each grant that was open.

@@ -32,6 +32,7 @@ type Request struct {
 	Ended     statement.Time       `json:",omitzero"`
 	Hosts     []statement.HostName `json:",omitempty"` // the grant's hosts; set when it opens
 	Labels    map[string]string    `json:",omitempty"` // the grant's labels; set when it opens
+	CommandAs statement.Account    `json:",omitzero"`  // set in a request for one command, which needs rules version 10
 }
 
 // onCallBot is the user name of the bot that approves the requests of users who are on call. The alert rules treat this
@@ -46,9 +47,9 @@ func (r *Request) alert(id broker.RequestID) Alert {
 	return Alert{Person: r.Person, Role: r.Role, Request: id, Network: r.Network, Next: "pim-ssh show " + string(id)}
 }
 
-func (d *Detector) observeFiled(e *event.RequestFiled) {
+func (d *Detector) observeFiled(e *event.RequestFiled, commandAs statement.Account) {
 	r := &Request{Index: e.Index, At: e.At, Person: e.Person, Role: e.Role,
-		Network: networkOf(e.Checks.Source)}
+		Network: networkOf(e.Checks.Source), CommandAs: commandAs}
 	d.Requests[e.Request] = r
 	usual := getOrAdd(d.People, e.Person)
 	about := r.alert(e.Request)
@@ -57,6 +58,9 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	}
 
 	before := d.useOf(r).Grants
+	if r.CommandAs == "" { // a first shell is new, however many commands came before it
+		before -= d.useOf(r).Commands
+	}
 	r.First = before == 0 && !d.isLearning()
 	if before < d.threshold(policy.FirstUse) && !d.isLearning() {
 		d.raise(policy.FirstUse, about, "%s requested %s, and was granted it %d times before%s", r.Person, r.Role, before,
@@ -78,9 +82,10 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	if d.doc.IsBackupJob(r.Person) {
 		return // Skip the unusual_hour rule. The backup job can run at any hour, because its systemd timer catches up on missed runs.
 	}
-	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0 && !d.isLearning()
+	hours := usual.hoursFor(r, d.threshold(policy.UnusualHour))
+	r.UnusualHour = hours.total() >= d.threshold(policy.UnusualHour) && hours.near(e.At) == 0 && !d.isLearning()
 	if r.UnusualHour {
-		r.HourAlert = fmt.Sprintf("%s: %s; this one was on %s%s", r.Person, usual.Hours.describe(),
+		r.HourAlert = fmt.Sprintf("%s: %s; this one was on %s%s", r.Person, hours.describe(),
 			e.At.Std().Format("Monday at 15:04"), from)
 		mayBeOnCall := slices.ContainsFunc(d.doc.Approvers(r.Role), d.isOnCallBot)
 		if !mayBeOnCall || d.doc.Roles[r.Role].OnAlert[policy.UnusualHour] != "" {
@@ -222,8 +227,12 @@ func (d *Detector) learn(r *Request) {
 	accepted := func(rule policy.AlertRule) bool {
 		return r.Approvals > 0 && d.doc.Roles[r.Role].OnAlert[rule] != policy.EndGrant
 	}
+	hours := &usual.Hours
+	if r.CommandAs != "" {
+		hours = &usual.CommandHours
+	}
 	if !r.UnusualHour || accepted(policy.UnusualHour) {
-		usual.Hours.add(r.At)
+		hours.add(r.At)
 	}
 	if !slices.Contains(r.Fired, policy.NewNetwork) || accepted(policy.NewNetwork) {
 		usual.addNetwork(r.Network)
@@ -240,11 +249,18 @@ const quietDay = 3
 func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 	use := d.useOf(r)
 	if use.Last/day != d.Now/day {
-		use.BusiestDay = max(use.BusiestDay, use.OnLastDay)
-		use.OnLastDay = 0
+		use.perDay = use.perDay.next()
+		use.CommandsPerDay = use.CommandsPerDay.next()
+	}
+	daily := &use.perDay
+	what := "activations of"
+	if r.CommandAs != "" {
+		daily = &use.CommandsPerDay
+		what = "single commands with"
+		use.Commands++
 	}
 	use.Grants = use.Grants + 1
-	use.OnLastDay = use.OnLastDay + 1
+	daily.OnLastDay++
 	use.Last = d.Now
 	use.Unused = false
 	use.ByGroup = use.Eligible == 0
@@ -253,14 +269,14 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 		return
 	}
 
-	beyond := use.OnLastDay - d.threshold(policy.ManyActivations)*max(use.BusiestDay, quietDay)
+	beyond := daily.OnLastDay - d.threshold(policy.ManyActivations)*max(daily.BusiestDay, quietDay)
 	action := d.doc.Roles[r.Role].OnAlert[policy.ManyActivations]
 	if beyond == 1 || (beyond > 1 && action != "") {
-		d.raise(policy.ManyActivations, r.alert(id), "%s: %d activations of %s today; the previous daily maximum was %d",
-			r.Person, use.OnLastDay, r.Role, use.BusiestDay)
+		d.raise(policy.ManyActivations, r.alert(id), "%s: %d %s %s today; the previous daily maximum was %d",
+			r.Person, daily.OnLastDay, what, r.Role, daily.BusiestDay)
 	}
 	if beyond > 0 && action == policy.EndGrant {
-		use.OnLastDay--
+		daily.OnLastDay--
 	}
 }
 

@@ -50,10 +50,24 @@ func Unsigned(body statement.Body) statement.Proof {
 // passes it to Open.
 func (l *Log) Ask(person statement.Person, role statement.RoleName, host statement.HostName,
 	source, why string) broker.Grant {
+	return l.ask(person, role, host, source, why, statement.Command{})
+}
+
+// AskCommand is Ask for one command.
+func (l *Log) AskCommand(person statement.Person, role statement.RoleName, host statement.HostName, source string,
+	command statement.Command) broker.Grant {
+	g := l.ask(person, role, host, source, "work", command)
+	g.Accounts = []statement.Account{command.Account}
+	g.Command = command.Text
+	return g
+}
+
+func (l *Log) ask(person statement.Person, role statement.RoleName, host statement.HostName, source, why string,
+	command statement.Command) broker.Grant {
 	l.asked++
 	hosts := []statement.HostName{host}
 	proof := Unsigned(statement.Request{Head: statement.Head{Person: person, Nonce: strconv.Itoa(l.asked)}, Role: role,
-		Hosts: hosts, Duration: 3600, Reason: why})
+		Hosts: hosts, Duration: 3600, Reason: why, Command: command})
 	stem := broker.StemOf(proof.Hash())
 	l.Add(&event.RequestFiled{Request: stem.Request(), Person: person, Role: role, Proof: proof,
 		Checks: broker.ProposerChecks{Source: source}})

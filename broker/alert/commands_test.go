@@ -1,0 +1,90 @@
+package alert
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// runCommands gives alice so many grants for one command, ten seconds apart.
+func (r *record) runCommands(n int) {
+	for range n {
+		g := r.AskCommand("alice", "db-admin", "db1", office, statement.Command{Account: "postgres", Text: "uptime"})
+		r.Now += 10
+		r.Open(g, "bob")
+	}
+}
+
+func TestCommandsAndShellsAreCountedSeparately(t *testing.T) {
+	r := newRecord(t, nil)
+	r.runCommands(9)
+	r.activate(9, "bob")
+	if got := r.alerts(policy.ManyActivations); len(got) != 0 {
+		t.Fatalf("nine of each raised %v", got)
+	}
+	r.runCommands(50)
+	if got := r.alerts(policy.ManyActivations); len(got) != 1 || !strings.Contains(got[0].Text, "10 single commands with db-admin") {
+		t.Fatalf("many commands raised %v", got)
+	}
+
+	r.Now += day
+	r.runCommands(100)
+	r.activate(28, "bob")
+	if got := r.alerts(policy.ManyActivations); len(got) != 2 || !strings.Contains(got[1].Text, "28 activations of db-admin") {
+		t.Errorf("many shells on the next day raised %v", got)
+	}
+	if got := r.detector.Eligibilities("db-admin", r.Now); got[0].Person != "alice" || got[0].Grants != 196 {
+		t.Errorf("an access review must count both: %+v", got)
+	}
+}
+
+func TestCommandsDoNotHideAFirstShell(t *testing.T) {
+	r := newRecord(t, nil)
+	r.runCommands(3)
+	shell := r.ask(office).Stem.Request()
+	r.alerts(policy.FirstUse)
+	firsts := 0
+	for _, request := range r.detector.Requests {
+		if request.First {
+			firsts++
+		}
+	}
+	if !r.detector.Requests[shell].First || firsts != 2 {
+		t.Errorf("%d requests are first uses; want the first command and the shell", firsts)
+	}
+}
+
+func TestANightlyScriptDoesNotMakeAShellAtNightUsual(t *testing.T) {
+	r := newRecord(t, nil)
+	r.activate(10, "bob")
+	r.Now += 17 * hour
+	r.runCommands(20)
+	if got := r.alerts(policy.UnusualHour); len(got) != 1 {
+		t.Fatalf("only the first command at night is unusual, but got %v", got)
+	}
+	r.activate(1, "bob")
+	if got := r.alerts(policy.UnusualHour); len(got) != 2 {
+		t.Errorf("the shell at night raised nothing: %v", got)
+	}
+}
+
+func TestAScriptsFirstShellIsJudgedByTheHoursOfItsCommands(t *testing.T) {
+	r := newRecord(t, nil)
+	r.runCommands(10)
+	r.Now += 17 * hour
+	r.activate(1, "bob")
+	if got := r.alerts(policy.UnusualHour); len(got) != 1 {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestSavedDailyCountsKeepTheirReleasedNames(t *testing.T) {
+	var saved use
+	if err := json.Unmarshal([]byte(`{"OnLastDay":2,"BusiestDay":7}`), &saved); err != nil || saved.perDay != (perDay{2, 7}) {
+		t.Errorf("got %+v, %v", saved, err)
+	}
+}
