@@ -43,6 +43,12 @@ type Access struct {
 	Extends    broker.GrantID       `json:"extends,omitzero"`
 	Drill      string               `json:"drill,omitzero"` // for a break-glass session that was only a drill: who announced it, and when
 
+	// Command is set if the grant is for one command, and comes from the signed request. It is not a sudo run, so
+	// SudoRuns and Commands leave it out.
+	Command        string         `json:"command,omitzero"`
+	CommandStarted statement.Time `json:"command_started,omitzero"` // by the host's clock
+	ExitStatus     *int           `json:"exit_status,omitzero"`     // see ExitOf
+
 	State      string           `json:"state"`
 	EndedAt    statement.Time   `json:"ended_at,omitzero"`
 	EndedBy    statement.Person `json:"ended_by,omitzero"`
@@ -160,7 +166,11 @@ func (a *Access) Done() string {
 		}
 	}
 
-	add(a.Logins, "login", "logins")
+	if a.Command != "" {
+		parts = append(parts, "one command ("+a.Result()+")")
+	} else {
+		add(a.Logins, "login", "logins")
+	}
 	add(a.SudoRuns, "sudo run", "sudo runs")
 	// A host over its daily report limit sends only totals, and the final ones arrive minutes later. Say "possibly
 	// more", because the counts may still grow.
@@ -237,7 +247,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 
 	if begins && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
 		s.byID[id] = &Access{ID: id, Person: row.Person, Custodians: row.Custodians, SignIn: row.SignIn, Role: row.Role,
-			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket, entered: entered, requested: row.requested}
+			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket, Command: row.Command, entered: entered, requested: row.requested}
 		s.all = append(s.all, s.byID[id])
 	} else if begins {
 		// The new access does not match the query. Forget any earlier one with the same ID, so that it is not credited
@@ -327,19 +337,26 @@ func (a *Access) addReport(row Event, r statement.Report) {
 		}
 	case statement.SessionClosed:
 		a.lastUsed = max(a.lastUsed, row.Happened)
+		a.ExitStatus = cmp.Or(a.ExitStatus, ExitOf(r))
 	case statement.SessionRefused:
 		a.addRefusal(row.Hosts[0], r)
 	case statement.CommandRan:
 		a.lastUsed = max(a.lastUsed, row.Happened)
+		if IsApprovedRun(r) {
+			a.CommandStarted = row.Happened
+			return
+		}
 		a.SudoRuns = a.SudoRuns + 1
 		a.Commands = append(a.Commands, Command{row.Happened, row.Hosts[0], r.Account, r.Command})
 	case statement.ReportsSummed:
 		sum := cmp.Or(r.Sum, &statement.Sum{})
 		a.lastUsed = max(a.lastUsed, row.Happened)
 		a.Logins = a.Logins + sum.Logins
-		a.SudoRuns = a.SudoRuns + sum.Runs
 		a.SummedReports = a.SummedReports + sum.Reports
-		a.SummedRuns = a.SummedRuns + sum.Runs
+		if a.Command == "" { // otherwise the only run is that command
+			a.SudoRuns = a.SudoRuns + sum.Runs
+			a.SummedRuns = a.SummedRuns + sum.Runs
+		}
 	case statement.GrantEnded:
 		if r.LeavesWork() && !slices.Contains(a.WorkLeft, row.Hosts[0]) {
 			a.WorkLeft = append(a.WorkLeft, row.Hosts[0])

@@ -66,8 +66,8 @@ func (e Event) isBatch() bool {
 // batchText describes a batch as a whole.
 func batchText(r statement.Report) string {
 	runs := 0
-	for _, one := range r.Batch {
-		if one.What == statement.CommandRan {
+	for _, one := range r.Each() {
+		if one.What == statement.CommandRan && !IsApprovedRun(one) {
 			runs++
 		}
 	}

@@ -28,7 +28,7 @@ func (e Event) CSV() []string {
 		duration = strconv.Itoa(int(e.Duration))
 	}
 	return asText(e.ID, e.At.String(), string(e.Kind), e.Detail, e.Actor, string(e.Person), string(e.Role),
-		Join(e.Scope(), " "), string(e.Request), duration, e.Ticket, e.Source, e.What, e.Why, e.When().String(),
+		Join(e.Scope(), " "), string(e.Request), duration, e.Ticket, e.Source, e.What+e.CommandNote(), e.Why, e.When().String(),
 		Join(e.Custodians, " "), e.Entry, string(e.Account))
 }
 
@@ -52,17 +52,10 @@ func AccessCSVHeader() []string {
 // CSV returns the cells for a grant or break-glass session, escaped as in Event.CSV. It lists only the first few
 // commands and changes left behind, because spreadsheets limit a cell to 32 767 characters.
 func (a *Access) CSV() []string {
-	at := func(t statement.Time) string {
-		if t == 0 {
-			return ""
-		}
-		return t.String()
-	}
-
 	n := strconv.Itoa
 	cells := []string{a.ID, a.Kind, Join(a.People(), " "), string(a.Role), Join(a.Scope(), " "), Join(a.Accounts, " "),
-		Join(a.SudoAs, " "), at(a.From), at(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),
-		a.EndedWhy, string(a.Extends), string(a.ReviewedBy), a.Review, n(a.Logins), n(a.SudoRuns), n(a.Refusals),
+		Join(a.SudoAs, " "), timeCell(a.From), timeCell(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, timeCell(a.EndedAt),
+		string(a.EndedBy), a.EndedWhy, string(a.Extends), string(a.ReviewedBy), a.Review, n(a.Logins), n(a.SudoRuns), n(a.Refusals),
 		n(a.Recordings), n(a.Incomplete), a.Ran(), Some(a.Residue, " | "), n(a.Unchecked), n(a.SummedReports), n(a.SummedRuns)}
 	for i, cell := range cells {
 		cells[i] = text.Printable(cell)
@@ -70,5 +63,14 @@ func (a *Access) CSV() []string {
 	return asText(cells...)
 }
 
-// NotesCSV returns the cells "drill" and "changes". They come after the verdict, so that released columns keep their place.
-func (a *Access) NotesCSV() []string { return asText(a.Drill, text.Printable(Some(a.changes, " | "))) }
+// NotesCSV returns the cells that come after the verdict, so that released columns keep their place.
+func (a *Access) NotesCSV() []string {
+	return asText(a.Drill, text.Printable(Some(a.changes, " | ")), text.Printable(a.Command), timeCell(a.CommandStarted), a.Result())
+}
+
+func timeCell(t statement.Time) string {
+	if t == 0 {
+		return ""
+	}
+	return t.String()
+}

@@ -104,7 +104,10 @@ func describe(ev event.Event, row *Event) (what string) {
 		row.Hosts = g.Hosts
 		row.Labels = g.Labels
 		row.Duration = g.Until.Sub(g.From)
-		return fmt.Sprintf("may use %s on %s until %s", g.Role, Join(Where(g.Hosts, g.Labels), ","), g.Until)
+		if g.Command != "" {
+			row.CommandAs = statement.Account(Join(g.Accounts, ","))
+		}
+		return fmt.Sprintf("may use %s%s on %s until %s", g.Role, row.forCommand(), Join(Where(g.Hosts, g.Labels), ","), g.Until)
 	case *event.GrantReturned:
 		row.Why = Body[statement.End](e.Proof).Reason
 		return "ends the grant early"
@@ -184,7 +187,9 @@ func describeRequest(e *event.RequestFiled, row *Event) string {
 	row.Ticket = r.Ticket
 	row.Why = r.Reason
 	row.requested = r.Policy.Revision
-	what := "requests " + string(e.Role)
+	row.Command = r.Command.Text
+	row.CommandAs = r.Command.Account
+	what := "requests " + string(e.Role) + row.forCommand()
 	if r.At != 0 {
 		what += " from " + r.At.String()
 	}
@@ -226,6 +231,9 @@ func describeReport(report statement.Report, missed uint64) string {
 	if report.Account != "" && !report.What.Entry() && report.What != statement.SessionRecorded {
 		what += " for " + string(report.Account)
 	}
+	if status := ExitOf(report); status != nil {
+		what += ", " + ExitText(status)
+	}
 	switch {
 	case missed >= statement.UnknownReports:
 		what = "the host stopped uncleanly, and reports before this one may be lost; " + what
@@ -254,6 +262,9 @@ func reportText(r statement.Report) string {
 	case statement.ReportsSummed:
 		return "counted " + SumText(r)
 	case statement.CommandRan:
+		if IsApprovedRun(r) {
+			return "started the approved command"
+		}
 		return "sudo ran: " + r.Command
 	case statement.ResidueFound:
 		return residueText(r.LeftBehind())

@@ -46,10 +46,14 @@ type Event struct {
 	Custodians []statement.Person `json:"custodians,omitempty"`
 	Entry      string             `json:"entry,omitzero"`   // ID of a break-glass or console session: e-N@HOST
 	Account    statement.Account  `json:"account,omitzero"` // host reports only
-	Command    string             `json:"command,omitzero"` // host reports only
+	Command    string             `json:"command,omitzero"` // from a host's report, or a signed request for one command
 	Passkey    string             `json:"passkey,omitzero"` // fingerprint of Actor's passkey, if one signed
 	Drill      bool               `json:"-"`                // true for an alert raised by an announced test of break-glass access
 	Routine    bool               `json:"-"`                // true for an alert that nobody has to acknowledge
+
+	// CommandAs is set in the rows about a request for one command, and names the command's account.
+	CommandAs  statement.Account `json:"command_as,omitzero"`
+	ExitStatus *int              `json:"exit_status,omitzero"` // see ExitOf
 
 	requested uint64 // the policy revision under which the request was signed
 	asker     *policy.SignIn
@@ -126,6 +130,7 @@ func (e *Event) setReport(r statement.Report) {
 	e.Happened = cmp.Or(r.At, e.At)
 	e.Account = r.Account
 	e.Command = r.Command
+	e.ExitStatus = ExitOf(r)
 
 	if r.What == statement.SessionRefused {
 		e.Why = r.Why
@@ -171,6 +176,7 @@ func (e Event) WithRequest(filed Event) Event {
 	e.Role = cmp.Or(e.Role, filed.Role)
 	e.asker = cmp.Or(e.asker, filed.asker)
 	e.requested = filed.requested
+	e.CommandAs = filed.CommandAs
 	if len(e.Custodians) == 0 {
 		e.Custodians = filed.Custodians
 	}

@@ -44,7 +44,7 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	row = Of(e).WithSignIn(SignInOf(e, f.policyFor))
 	if row.BeginsThread() {
 		first := Event{Person: row.Person, Custodians: row.Custodians, Role: row.Role, Hosts: row.Hosts, Labels: row.Labels,
-			asker: row.asker, requested: row.requested}
+			asker: row.asker, requested: row.requested, CommandAs: row.CommandAs}
 		f.threads[row.Thread()] = &thread{first, GrantScope{Filed: row.Index}}
 	}
 

@@ -29,12 +29,14 @@ type onHost struct {
 func (r *recorded) expect(g broker.Grant) {
 	r.sudo = g.Record != policy.RecordNone
 	// If the grant's sessions are recorded, expect a recording of every login, unless the role permits port forwarding.
-	// In that case some logins may only forward ports, and those have no recording.
-	r.logins = r.sudo && !slices.Contains(g.Permit, policy.PortForwarding)
+	// In that case some logins may only forward ports, and those have no recording. Under a grant for one command, only
+	// the login that starts the command has one.
+	r.logins = r.sudo && g.Command == "" && !slices.Contains(g.Permit, policy.PortForwarding)
 }
 
 func (r *recorded) add(host statement.HostName, report statement.Report) {
 	isOwed := report.What == statement.SessionOpened && (r.logins || (r.sudo && report.Service != "sshd"))
+	isOwed = isOwed || (r.sudo && IsApprovedRun(report))
 	if !isOwed && report.Anchor == nil {
 		return
 	}

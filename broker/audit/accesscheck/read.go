@@ -170,7 +170,7 @@ func (r *reader) checkBeginning(h recording.Header) {
 	}
 
 	if a.Grant != nil && r.rec.Under == "" && h.Service == serviceLogin && !slices.Contains(a.Grant.Logins(), h.Account) &&
-		!a.laterOpens(h.Account) {
+		(a.Grant.Command != "" || !a.laterOpens(h.Account)) {
 		r.remark(about.saying(OutsideGrant, "the login is as %s, which %s does not allow", h.Account, a.ID))
 	}
 	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.Retired == 0 || h.Began <= m.Retired.Add(Slack) }) {

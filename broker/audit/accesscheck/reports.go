@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // placed is a host's report, together with its position in the batch in which the host sent it. The position is needed
@@ -115,7 +116,9 @@ func (a *Access) checkSessions(m *machine) {
 		}
 		about := Remark{Host: m.Name, Session: r.Session, From: r.At}
 		switch opened := m.opening(r.Session, r.order()); {
-		case r.What == statement.SessionOpened && a.recordsUnder(r.Policy) && a.countRecordings(m, r) == 0:
+		case summary.IsApprovedRun(r.Report) && a.Grant != nil && r.Command != a.Grant.Command:
+			a.remark(about.saying(OutsideGrant, "%s ran %q, which %s does not allow", m.Name, r.Command, a.ID))
+		case r.What == statement.SessionOpened && a.recordsUnder(r.Policy) && a.countRecordings(m, r) == 0 && !a.isIdle(m, r):
 			a.remark(a.withoutRecording(about, r, m.closing(r)))
 		case r.What == statement.CommandRan && r.Session != "" && !a.isAbout(opened) && a.recordsUnder(r.Policy) &&
 			(opened.Sequence == 0 || a.countRecordings(m, opened) == 0):
@@ -130,6 +133,13 @@ func (a *Access) checkSessions(m *machine) {
 			a.checkBreakglassSession(about, m, r)
 		}
 	}
+}
+
+// isIdle reports whether a login under a grant for one command did not start it, and so has nothing to record.
+func (a *Access) isIdle(m *machine, opened placed) bool {
+	return a.Grant.Command != "" && !slices.ContainsFunc(m.reports, func(r placed) bool {
+		return summary.IsApprovedRun(r.Report) && r.Session == opened.Session
+	})
 }
 
 func (a *Access) recordsUnder(ref statement.PolicyRef) bool {

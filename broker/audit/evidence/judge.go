@@ -147,7 +147,11 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	f.tellApprovals(a, then, d, checked)
 	a.say("Revision %d of the policy proves the grant: %s may use %s on %s from %s until %s.", then.Ref().Revision, g.Person,
 		g.Role, strings.Join(summary.Where(g.Hosts, g.Labels), ", "), g.From, g.Until)
-	a.say("The role allowed: %s.", strings.Join(policyfile.Gives(checked.Role), "; "))
+	if r.IsCommand() {
+		a.say("It allowed only this command, once, as %s: %s", r.Command.Account, r.Command.Text)
+	} else {
+		a.say("The role allowed: %s.", strings.Join(policyfile.Gives(checked.Role), "; "))
+	}
 	if _, err := broker.Prove(f.chain, d); err != nil {
 		a.say("The newest revision in this folder, %d, would no longer grant it: %v.", f.chain.Ref().Revision, err)
 	}
@@ -263,10 +267,16 @@ func (a *Access) tellReport(r statement.Report) {
 		what = fmt.Sprintf("session %s began, through %s as %s", r.Session, r.Service, r.Account)
 	case statement.SessionClosed:
 		what = fmt.Sprintf("session %s ended", r.Session)
+		if a.Grant != nil && a.Grant.Command != "" {
+			what += ", " + summary.ExitText(summary.ExitOf(r))
+		}
 	case statement.SessionRefused:
 		what = fmt.Sprintf("it refused %s as %s: %s", r.Service, r.Account, r.Why)
 	case statement.CommandRan:
 		what = fmt.Sprintf("sudo ran as %s: %s", r.Account, r.Command)
+		if summary.IsApprovedRun(r) {
+			what = "the approved command started"
+		}
 	case statement.ReportsSummed:
 		what = "it counted " + summary.SumText(r)
 	case statement.GrantEnded:

@@ -136,7 +136,7 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 
 // WriteGrantsCSV writes a header, and a row for each grant, break-glass session or console session.
 func WriteGrantsCSV(to io.Writer, found []reader.Grant) error {
-	rows := [][]string{append(summary.AccessCSVHeader(), "verdict", "drill", "changes")}
+	rows := [][]string{append(summary.AccessCSVHeader(), "verdict", "drill", "changes", "command", "command_started", "command_result")}
 	for _, a := range found {
 		rows = append(rows, slices.Concat(a.CSV(), []string{string(a.Verdict.State)}, a.NotesCSV()))
 	}

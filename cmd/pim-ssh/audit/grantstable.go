@@ -68,6 +68,8 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 	done := a.Done()
 	if ran := a.Ran(); ran != "" {
 		done += "; ran: " + ran
+	} else if a.Command != "" {
+		done += ": " + a.Command
 	}
 	as := term.Cell{Text: cli.List(AccountsOf(a))}
 	if slices.Contains(a.Accounts, "root") || slices.Contains(a.SudoAs, "root") {

@@ -195,7 +195,7 @@ func whatOf(env *cli.Env, row summary.Event) string {
 	if env.Term.Columns() > 0 { // scripts may match the released text
 		what = env.Term.LocalTimes(cli.PlainState(summary.ShownWhat(row)))
 	}
-	what += row.ByPasskey()
+	what += row.CommandNote() + row.ByPasskey()
 	notes := cli.NonEmpty(cli.List(row.About()))
 	if row.Why != "" {
 		what += ": " + row.Why

@@ -42,7 +42,7 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 			if history.From > 0 && history.Err == nil {
 				env.Term.Info("the audit log was verified from event %d onwards, without the archive", history.From)
 			}
-			if err := cmp.Or(printHistory(env, newHistoryJSON(history, env.JSON())), history.Err); err != nil {
+			if err := cmp.Or(printHistory(env, newHistoryJSON(env, history)), history.Err); err != nil {
 				return TellFailure(env, err, nil) // the printed history already includes the verdict
 			}
 			warnOfUnknownCommands(env, history)
@@ -117,16 +117,16 @@ type eventJSON struct {
 	ID       string           `json:"id"` // the event's index, or INDEX.N for the Nth host report in a batch
 }
 
-func newHistoryJSON(h reader.History, isJSON bool) historyJSON {
+func newHistoryJSON(env *cli.Env, h reader.History) historyJSON {
 	history := historyJSON{ID: h.ID, Sound: h.Err == nil, From: h.From, Verdict: h.Verdict}
 	for _, row := range h.Rows {
-		if !isJSON {
-			row.What = summary.ShownWhat(row.Event)
+		if !env.JSON() {
+			row.What = env.State(summary.ShownWhat(row.Event))
 		}
 		if row.Request == "" && row.Entry == "" && row.Thread() != "" {
 			row.What = strings.Replace(row.What, string(broker.RequestID(h.ID).Stem().Grant()), "it", 1)
 		}
-		history.Events = append(history.Events, eventJSON{row.Logged.Index, row.At, row.Kind, row.Actor, row.What,
+		history.Events = append(history.Events, eventJSON{row.Logged.Index, row.At, row.Kind, row.Actor, row.What + row.CommandNote(),
 			summary.Reason(row.Logged.Event), row.Holds, row.Signatures, row.SignIn, row.When(), row.Person, row.Passkey,
 			idOf(row.Logged, row.Event)})
 	}
@@ -153,7 +153,6 @@ func printHistory(env *cli.Env, history historyJSON) error {
 			tone = term.Danger
 		}
 
-		e.What = env.State(e.What)
 		card.Fields = append(card.Fields,
 			term.NewField("event "+e.ID, when, e.sentence()),
 			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer, Tone: tone})

@@ -23,6 +23,8 @@ type Activity struct {
 	Shown   []string             `json:"-"`                // Detail, reworded for people
 	// Cleared is set if the host found changes, such as a new account, but has ruled out this grant as their cause.
 	Cleared bool `json:"-"`
+	// Result is set for the start of a grant's one approved command, and says how it ended.
+	Result string `json:"result,omitzero"`
 }
 
 // ReadActivity returns what hosts reported about a grant. It warns of reports that are known to be missing.
@@ -50,13 +52,25 @@ func ActivityIn(activity reader.Activity) (all []Activity) {
 		if r.What == statement.ReportsSummed {
 			r.Why = summary.SumText(r)
 		}
+		result := ""
+		if summary.IsApprovedRun(r) {
+			result = resultIn(activity.Reports)
+		}
 		if isActivity(r) {
 			first := cli.NonEmpty(cmp.Or(r.Command, r.Why))
 			all = append(all, Activity{r.At, r.Host, r.What, r.Account, slices.Concat(first, r.Items),
-				slices.Concat(first, shown), found.Cleared != ""})
+				slices.Concat(first, shown), found.Cleared != "", result})
 		}
 	}
 	return all
+}
+
+func resultIn(reports []statement.Report) string {
+	var status *int
+	for _, r := range reports {
+		status = cmp.Or(status, summary.ExitOf(r))
+	}
+	return summary.ExitText(status)
 }
 
 var activityLabels = map[statement.ReportWhat]string{statement.SessionOpened: "logged in",
@@ -75,7 +89,10 @@ func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 	for _, a := range ActivityIn(activity) {
 		where := strings.TrimPrefix(string(a.Account)+"@"+string(a.Host), "@")
 		heading := term.NewField(activityLabels[a.What], c.Instant(a.At)+" "+where)
-		if a.Cleared {
+		if a.Result != "" {
+			heading.Label = "command"
+			heading.Lines[0] += ", " + a.Result
+		} else if a.Cleared {
 			heading.Label = "noticed"
 		} else if a.What == statement.ResidueFound {
 			heading.Weight = term.Decisive

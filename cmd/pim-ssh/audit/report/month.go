@@ -29,6 +29,7 @@ type months struct {
 
 	Events int // number of events, counting each report in a batch separately
 	Ran    int
+	Single int // grants for one command
 	// Summed counts the sudo runs that hosts reported only as totals, without their commands, because a daily limit on
 	// reports was exceeded. They are included in Ran.
 	Summed      int

@@ -175,7 +175,12 @@ func (m *months) countGrant(g broker.Grant, row summary.Event) {
 	u := m.useOf(row.Person, row.Role)
 	u.Grants++
 	u.Approvers = appendNew(u.Approvers, filed.approvers...)
-	if lint.GivesRoot(m.policy().Roles[row.Role]) {
+	gives := m.policy().Roles[row.Role]
+	if row.CommandAs != "" {
+		m.Single++
+		gives = gives.ForCommand(row.CommandAs)
+	}
+	if lint.GivesRoot(gives) {
 		m.WereRoot = appendNew(m.WereRoot, row.Person)
 		if g.Alarm {
 			m.UnapprovedRoot = appendNew(m.UnapprovedRoot, row.Person)
@@ -201,9 +206,9 @@ func (m *months) countGrant(g broker.Grant, row summary.Event) {
 // countUse counts sudo runs, and notes when each user last opened a session or ran a sudo command.
 func (m *months) countUse(row summary.Event) {
 	runs := 0
-	switch report := row.Report(); report.What {
-	case statement.SessionOpened:
-	case statement.CommandRan:
+	switch report := row.Report(); {
+	case report.What == statement.SessionOpened, summary.IsApprovedRun(report):
+	case report.What == statement.CommandRan:
 		program, _, _ := strings.Cut(report.Command, " ")
 		// Text in parentheses is the host's explanation of why the command is unknown, so keep all of it.
 		if strings.HasPrefix(program, "(") {
@@ -211,7 +216,7 @@ func (m *months) countUse(row summary.Event) {
 		}
 		m.commands[program+" as "+string(report.Account)]++
 		runs = 1
-	case statement.ReportsSummed:
+	case report.What == statement.ReportsSummed && row.CommandAs == "":
 		runs = cmp.Or(report.Sum, &statement.Sum{}).Runs
 		m.Summed += runs
 	default:
