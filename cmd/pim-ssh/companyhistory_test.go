@@ -56,6 +56,8 @@ type realAccess struct {
 	isUncertain              bool     // its command was interrupted
 	logins                   []string // the host of each
 	related                  string   // the grant that it extends, or that extends it
+	command                  string   // set if the grant is for this one command
+	exitStatus               *int     // of that command, if the host knows it
 }
 
 type realBlock struct {
@@ -87,7 +89,10 @@ func (c *company) approve(steward *computer, request *process, id, role string) 
 	before := c.now()
 	steward.do("approve %s", id)
 	request.succeed()
-	user := request.pc.owner
+	return c.noteGrant(id, request.pc.owner, role, steward, before)
+}
+
+func (c *company) noteGrant(id, user, role string, steward *computer, before time.Time) *realAccess {
 	if user == "zoe" {
 		user = "zoe@corp"
 	}

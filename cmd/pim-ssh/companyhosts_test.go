@@ -239,7 +239,7 @@ func (h *companyHost) daemonConfig(l *ledger.Ledger, agentDir *storage.AgentDir)
 			ApplyPolicy: func(context.Context) error { return nil },
 		},
 		Monitor: health.Config{
-			Clock: clocks, Log: log, RunDir: runDir, Version: "0.5.0",
+			Clock: clocks, Log: log, RunDir: runDir, Version: "0.7.0",
 			Checks: health.Checks{Fingerprint: func() string { return "" }, Rest: checkAddresses},
 		},
 	}

@@ -5,6 +5,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -169,6 +170,9 @@ type auditLine struct {
 	ID, Person, Role string
 	Approvers        []string
 	Logins           int
+	SudoRuns         int `json:"sudo_runs"`
+	Command          string
+	ExitStatus       *int `json:"exit_status"`
 	File             string
 	NotRecorded      int `json:"not_recorded"`
 	Accesses         []struct{ ID string }
@@ -268,6 +272,9 @@ func (c *company) askGrants(q auditQuestion) {
 			logins := countFunc(a.logins, func(host string) bool { return q.host == "" || host == q.host })
 			if row.Person != a.user || row.Role != a.role || strings.Join(row.Approvers, ",") != a.approver || row.Logins != logins {
 				return fmt.Errorf("its row differs from %v", a)
+			}
+			if row.Command != a.command || !reflect.DeepEqual(row.ExitStatus, a.exitStatus) || row.SudoRuns > 0 {
+				return fmt.Errorf("its row does not show the command %q of %v", a.command, a)
 			}
 		}
 		return c.compareIDs(ids, q.mustMatch, q.mayMatch)

@@ -55,12 +55,19 @@ func (c *company) compareReport(q auditQuestion, page string) error {
 	}
 	must := func(a *realAccess) bool { return !a.isUncertain && q.contains(a.granted.widened(rounding)) }
 	may := func(a *realAccess) bool { return q.overlaps(a.granted.widened(rounding)) }
+	commands := 0
+	if strings.Contains(page, `id="single-commands"`) {
+		commands = named("single-commands")
+	}
+	isShell := func(a *realAccess) bool { return a.command == "" }
 	_, rows, _ := strings.Cut(page, `id="each-grant"`)
 	ids := slices.Compact(slices.Sorted(slices.Values(reportedID.FindAllString(rows, -1))))
 	return errors.Join(
 		c.compareIDs(ids, q.mustMatch, c.withExtensions(q)),
 		compareCount("grants", named("grants"), grants, must, may),
 		compareCount("approved grants", named("approved"), approved, must, may),
+		compareCount("grants for one command", commands, slices.DeleteFunc(slices.Clone(grants), isShell), must, may),
+		compareCount("sudo runs", named("sudo-runs"), nil, must, may),
 		compareCount("console sessions", named("sessions"), sessions, must, may),
 		compareCount("emergency grants", named("emergencies"), nil, must, may),
 		compareUsers("users with a grant", named("users"), grantsOf, must, may),

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
 )
 
 // stepKind is something that happens in a company.
@@ -27,6 +28,7 @@ func stepKinds() map[string]stepKind {
 	return map[string]stepKind{
 		"request":   {run: func(c *company) { c.access(c.as(c.pick(append(slices.Clone(c.engineers), "zoe")...))) }},
 		"extension": {run: (*company).extension},
+		"command":   {run: (*company).singleCommand, isAlone: true},
 		"job":       {run: (*company).job},
 		"joiner":    {run: (*company).joiner, revises: true},
 		"leaver":    {run: (*company).leaver, revises: true, alerts: "key_block"},
@@ -236,6 +238,50 @@ func (c *company) extension() {
 	second.ended = period{window.Until, window.Until}
 	c.pass(window.Until.Sub(window.From))
 	c.checkEnds(a)
+}
+
+// singleCommand has one command approved. There is no sshd to run it, so the step gives the host's reporter the session.
+func (c *company) singleCommand() {
+	c.kills = nil
+	pc := c.as(c.pick(c.engineers...))
+	host := c.hosts["db1"]
+	host.switchOn()
+	text := "systemctl restart " + c.newName("shop")
+	var short string
+	c.await("a command is not requested", func() error {
+		o := pc.try("run root@db1 --role root --why %q --no-wait -- %s", c.newName("INC-")+" is open", text)
+		if short = regexp.MustCompile(`r-[a-z2-7]+`).FindString(o.stderr); short == "" {
+			return o.err()
+		}
+		return nil
+	})
+	id := regexp.MustCompile(`r-[a-z2-7]{26}`).FindString(pc.do("show %s --json", short).stdout)
+	steward := c.otherSteward("")
+	before := c.now()
+	steward.do("approve %s", id)
+	grant := c.noteGrant(id, pc.owner, "root", steward, before)
+	grant.hosts = []string{host.name}
+	grant.logins = grant.hosts
+	grant.command = text
+	grant.exitStatus = anyOf(c, new(0), new(3), new(statement.NotStarted), nil)
+
+	for _, what := range []statement.ReportWhat{statement.SessionOpened, statement.CommandRan, statement.SessionClosed} {
+		r := statement.Report{What: what, Grant: grant.id, Session: "s-9999", Service: "sshd", Account: "root", At: statement.TimeOf(c.now())}
+		if what == statement.CommandRan {
+			r.Command = text
+		} else if what == statement.SessionClosed && grant.exitStatus != nil {
+			r.Extra = statement.ExitExtra(*grant.exitStatus)
+		}
+		host.reporter.Put(r)
+	}
+	c.awaitTally(host)
+	grant.ended.since = c.now()
+	pc.do("cancel %s", id)
+	c.noteEnded(id)
+	if strings.Contains(c.chat.messages.String(), text) {
+		c.fail("chat gets the text of a command", text)
+	}
+	c.askGrants(auditQuestion{period: grant.began.widened(time.Minute), user: grant.user, role: grant.role, host: host.name})
 }
 
 // job is a CI job on a fresh runner, with the signed policy file of the first day.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -19,6 +20,7 @@ import (
 var (
 	witnessSeed   = flag.Uint64("witness.seed", 1, "the first seed of TestVerifiedAgainstSSHDAndSudo")
 	witnessSeeds  = flag.Uint64("witness.seeds", 0, "how many seeds it runs (default: 1, or 40 with the tag soak)")
+	witnessSteps  = flag.String("witness.steps", "", "play these steps, such as 'use command', instead of random ones")
 	witnessSource = flag.String("witness.source", "", "test the packages that were built in this checkout instead")
 )
 
@@ -46,7 +48,12 @@ func TestVerifiedAgainstSSHDAndSudo(t *testing.T) {
 	for seed := *witnessSeed; seed < *witnessSeed+seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			parallel(t)
-			counts := witness.Run(t, upForWitness(t), seed, rounds)
+			var counts witness.Counts
+			if *witnessSteps != "" {
+				counts = witness.Play(t, upForWitness(t), seed, strings.Fields(*witnessSteps))
+			} else {
+				counts = witness.Run(t, upForWitness(t), seed, rounds)
+			}
 			if counts["uses looked for"] == 0 {
 				t.Error("no verified answer had to contain a use")
 			}

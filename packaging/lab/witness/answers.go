@@ -81,6 +81,7 @@ func (a answer) checkRows() {
 		if !isOfUser || cmp.Or(a.q.role, row.Role) != row.Role {
 			a.fail("a verified answer ignores a filter", "%s\n%s", row.ID, a.text)
 		}
+		a.checkCommand(row)
 	}
 
 	for _, u := range a.required(a.q) {
@@ -97,6 +98,10 @@ func (a answer) take(u *use) bool {
 		switch u.kind {
 		case bySudo:
 			if a.hasCommand(row, u) {
+				return true
+			}
+		case byCommand:
+			if a.isAllowed(u, row) && showsEnd(row, u) {
 				return true
 			}
 		case byRootsSudo, byGroup:
@@ -170,7 +175,7 @@ func (a answer) checkIDs() {
 func (a answer) checkEvidence(messages string) {
 	a.checkIDs()
 	for _, u := range a.required(a.q) {
-		if u.kind == bySudo && !strings.Contains(messages, u.marker) {
+		if (u.kind == bySudo || u.kind == byCommand) && !strings.Contains(messages, u.marker) {
 			a.lacks(u)
 		}
 	}

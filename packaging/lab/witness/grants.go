@@ -34,12 +34,14 @@ type grant struct {
 	hosts    []string // for a request by label, all hosts
 	window   period   // from before the request to the latest possible expiry
 	isEnded  bool     // somebody has ended it, but a host may not know that
+	command  string   // set if the grant is for this one command
 }
 
 // work is what happens in every round.
 var work = []step{
 	{5, (*driver).request},
-	{52, (*driver).useGrant},
+	{44, (*driver).useGrant},
+	{8, (*driver).runCommand},
 	{24, (*driver).breakGlass},
 	{4, (*driver).extend},
 	{5, (*driver).endEarly},
@@ -82,7 +84,7 @@ func (d *driver) obtain(g *grant, command string, length time.Duration, start ti
 // grantOn returns a random grant that may work on a host, or nil.
 func (d *driver) grantOn(h *host) *grant {
 	open := slices.DeleteFunc(slices.Clone(d.grants), func(g *grant) bool {
-		return !slices.Contains(g.hosts, h.name) || !g.window.has(time.Now()) || (g.isEnded && !h.isCut)
+		return !slices.Contains(g.hosts, h.name) || !g.window.has(time.Now()) || (g.isEnded && !h.isCut) || g.command != ""
 	})
 	if len(open) == 0 {
 		return nil

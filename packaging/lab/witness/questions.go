@@ -57,6 +57,9 @@ func (d *driver) randomQuestion(recent int) (q question) {
 	q.isEvidence = d.happens(6)
 	if !q.isEvidence && d.happens(45) {
 		q.account = u.account
+		if u.kind == byCommand && d.happens(50) { // the roles' sudo must not count for a command
+			q.account = pick(d, "postgres", "root")
+		}
 	}
 	return q
 }
@@ -72,6 +75,10 @@ type line struct {
 	From                   time.Time
 	Logins                 int
 	Commands               []struct{ Host, Account, Command string }
+	SudoRuns               int `json:"sudo_runs"`
+	Command                string
+	CommandStarted         time.Time `json:"command_started"`
+	ExitStatus             *int      `json:"exit_status"`
 	Accesses               []line
 	NotEnforced            []struct{ Host string } `json:"not_enforced"`
 	Verdict                struct {

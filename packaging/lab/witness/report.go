@@ -55,6 +55,11 @@ func (d *driver) askReport() {
 		if figure(`id="sudo-runs">(\d+)`) < len(runs) {
 			d.fail("the report counts too few sudo runs", "want %d\n%s", len(runs), firstPage)
 		}
+		for _, u := range d.required(q) {
+			if u.kind == byCommand && !strings.Contains(page, u.marker) {
+				a.lacks(u)
+			}
+		}
 	}
 	d.checkCutOff(find(` cut off: (.*)`, firstPage))
 }

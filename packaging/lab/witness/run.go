@@ -61,6 +61,25 @@ func Run(t *testing.T, lab *labtest.Lab, seed uint64, rounds int) Counts {
 	return d.counts
 }
 
+// Play plays the named steps on web1 without faults, and asks a few questions. It is a quick check of a change.
+func Play(t *testing.T, lab *labtest.Lab, seed uint64, steps []string) Counts {
+	d := &driver{Lab: lab, t: t, random: rand.New(rand.NewPCG(seed, 0)), counts: Counts{}, began: time.Now()}
+	d.setUp()
+	for _, name := range steps {
+		run := map[string]func(*host){"use": d.useGrant, "command": d.runCommand, "breakglass": d.breakGlass}[name]
+		if run == nil {
+			t.Fatalf("unknown step %q: expected use, command or breakglass", name)
+		}
+		run(d.hosts[slices.Index(Hosts, "web1")])
+	}
+	d.repair()
+	for range 5 * len(steps) {
+		d.ask(d.randomQuestion(len(d.uses)))
+	}
+	d.askReport()
+	return d.counts
+}
+
 func (d *driver) playRound(chosen []step) {
 	d.isRepaired = false
 	present := slices.DeleteFunc(slices.Clone(d.hosts), func(h *host) bool { return h.isGone })

@@ -18,6 +18,7 @@ const (
 	byGroup      useKind = "login with a group"
 	bySudo       useKind = "sudo run"
 	byRootsSudo  useKind = "sudo run in a root login" // needs no grant of its own, so its command is not reported
+	byCommand    useKind = "approved command"
 	byBreakglass useKind = "break-glass session"
 )
 
@@ -33,6 +34,7 @@ type use struct {
 	caller, account, group string
 	certificate            string // the grant that sshd names
 	marker                 string // a word of the command that no other has
+	status                 int    // of an approved command
 }
 
 func (u *use) String() string {

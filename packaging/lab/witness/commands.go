@@ -1,0 +1,65 @@
+package witness
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// runCommand has one command approved, and runs it. The grant gives only the role's login, and none of its sudo.
+func (d *driver) runCommand(h *host) {
+	const length = 40 * time.Second
+	r := pick(d, slices.DeleteFunc(slices.Clone(roles), func(r role) bool { return r.login == "" })...)
+	u := use{host: h, users: []string{pick(d, "alice", "alice", pick(d, leavers...))}, marker: d.newName("mark"), status: pick(d, 0, 0, 3)}
+	g := &grant{role: role{name: r.name, login: r.login}, user: u.users[0], hosts: []string{h.name},
+		command: fmt.Sprintf("echo %s; exit %d", u.marker, u.status)}
+	run := fmt.Sprintf("run %s@%s --role %s --for %s --why %s", g.login, h.name, g.name, length, d.newName("task"))
+
+	g.window.since = time.Now()
+	request := find(`approve r-([a-z2-7]+)`, d.act(g.user, "%s --no-wait -- %s", run, g.command).Err)
+	if request == "" || d.act("bob", "approve --yes --quiet r-%s", request).Code != 0 {
+		return
+	}
+	g.id = "g-" + find(`"[rg]-([a-z2-7]{26})"`, d.pim("bob", "show --json r-%s", request).Out)
+	g.window.until = time.Now().Add(length + time.Second)
+	d.grants = append(d.grants, g)
+
+	u.at.since = time.Now()
+	got := d.act(g.user, "%s --timeout 10s -- %s", run, g.command)
+	u.at.until = time.Now()
+	if !strings.Contains(got.Out, u.marker) {
+		return
+	}
+	g.isEnded = true
+	if got.Code != u.status {
+		d.fail("run does not pass on the exit status", "%s: %d\n%s", g.command, got.Code, got.Err)
+	}
+	accepted := d.awaitLine(&u, "sshd", "Accepted publickey for "+g.login)
+	u.account = find(` for (\S+) from `, accepted)
+	u.certificate = find(` ID \S*(g-[a-z2-7]{26})`, accepted)
+	d.note(u, byCommand)
+}
+
+// checkCommand checks that a row shows the command of its grant, or none, and is listed only for what that command could do.
+func (a answer) checkCommand(row line) {
+	i := slices.IndexFunc(a.grants, func(g *grant) bool { return g.id == row.ID })
+	if i < 0 {
+		return
+	}
+	g := a.grants[i]
+	switch {
+	case row.Command != g.command:
+		a.fail("a row has the wrong command", "want %q for %s\n%s", g.command, row.ID, a.text)
+	case g.command == "":
+	case row.SudoRuns > 0 || len(row.Commands) > 0:
+		a.fail("a command is shown as a sudo run", "%s\n%s", row.ID, a.text)
+	case a.q.account != "" && a.q.account != g.login && g.login != "root":
+		a.fail("a command is listed for another account", "%s\n%s", row.ID, a.text)
+	}
+}
+
+// showsEnd reports whether a row has the start and the exit status of a command.
+func showsEnd(row line, u *use) bool {
+	return u.at.widened(time.Second).has(row.CommandStarted) && row.ExitStatus != nil && *row.ExitStatus == u.status
+}
