@@ -42,11 +42,11 @@ func (a *Access) Result() string {
 }
 
 // CommandNote returns a suffix for e.What with an approved command's text, which What leaves out because it is sent to
-// chat. The text is quoted, so that no part of it can pass for the reason that follows. Add it after any rewording.
+// chat. Add it after any rewording of What, so that the text stays as it was signed.
 func (e Event) CommandNote() string {
 	switch r := e.Report(); {
 	case e.Command != "" && (e.report == nil || IsApprovedRun(r)):
-		return fmt.Sprintf(": %q", e.Command)
+		return " (" + e.Command + ")"
 	case e.CommandAs != "" && r.What == statement.SessionClosed && e.ExitStatus == nil:
 		return ", " + ExitText(nil)
 	}

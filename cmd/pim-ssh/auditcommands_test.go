@@ -71,7 +71,7 @@ func newCommandGrant(t *testing.T, reports ...statement.Report) (closedGrant, *r
 func (g closedGrant) wantInAudit(t *testing.T, command string, texts ...string) string {
 	t.Helper()
 	out, stderr, code := g.frank.run(strings.Fields("audit " + command)...)
-	lacks := func(text string) bool { return !strings.Contains(out, text) }
+	lacks := func(text string) bool { return !strings.Contains(strings.Join(strings.Fields(out), " "), text) }
 	if code != 0 || slices.ContainsFunc(texts, lacks) || !lacks("sudo ran") || !lacks("sudo run") || !lacks("sudo:") {
 		t.Errorf("audit %s: exit %d; want %q\n%s%s", command, code, texts, out, stderr)
 	}
@@ -82,8 +82,9 @@ func TestEveryAuditViewTellsACommandFromAShell(t *testing.T) {
 	g, _ := newCommandGrant(t, commandLogin, commandStart, commandExit(3))
 	quoted := strconv.Quote(approvedText)
 	for _, command := range []string{"list", "show " + g.id} {
-		g.wantInAudit(t, command, "requests db-admin for one command as postgres: "+quoted, "may use db-admin for one command as postgres on db1",
-			"started the approved command for postgres: "+quoted, "session closed for postgres, exit status 3")
+		g.wantInAudit(t, command, "requests db-admin for one command as postgres ("+approvedText+")",
+			"may use db-admin for one command as postgres on db1", "started the approved command for postgres ("+approvedText+")",
+			"session closed for postgres, exit status 3")
 	}
 	g.wantInAudit(t, "grants --require-complete", "one command (exit status 3): "+approvedText)
 	g.wantInAudit(t, "grants --json", `"command":`+quoted+`,"command_started":"20`, `"exit_status":3`, `"sudo_runs":0`, `"commands":[]`)
