@@ -141,6 +141,7 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 	o.Until = g.Until
 	o.Reason = r.Reason
 	o.Ticket = r.Ticket
+	o.Command = g.Command
 	o.Approvers = nil
 	for _, d := range r.Decisions {
 		if d.Counts && d.Verdict == statement.Approve && !slices.Contains(o.Approvers, d.Person) {

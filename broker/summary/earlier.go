@@ -41,6 +41,7 @@ type Outline struct {
 	Reason    string             `json:"reason"`
 	Ticket    string             `json:"ticket"`
 	Approvers []statement.Person `json:"approvers"`
+	Command   string             `json:"command,omitzero"` // clients take it from the signed request
 
 	State    broker.Phase     `json:"state"`
 	EndedAt  statement.Time   `json:"ended_at,omitzero"`

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rogpeppe/go-internal/testscript"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
@@ -26,6 +28,19 @@ var (
 
 func commandExit(status int) statement.Report {
 	return statement.Report{What: statement.SessionClosed, Extra: statement.ExitExtra(status)}
+}
+
+// rancommand HOST REQUEST ACCOUNT TEXT STATUS reports the session of an approved command.
+func (s *script) ranCommand(ts *testscript.TestScript, _ bool, args []string) {
+	status, err := strconv.Atoi(args[4])
+	ts.Check(err)
+	for _, r := range []statement.Report{commandLogin, {What: statement.CommandRan, Command: args[3]}, commandExit(status)} {
+		r.Grant = "g" + args[1][1:]
+		r.Session = "s-1"
+		r.Service = "sshd"
+		r.Account = statement.Account(args[2])
+		ts.Check(s.hosts[statement.HostName(args[0])].report(r))
+	}
 }
 
 // newCommandGrant publishes a log with one returned grant, for a command as postgres. Its role also gives sudo as root.

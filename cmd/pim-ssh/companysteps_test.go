@@ -28,7 +28,7 @@ func stepKinds() map[string]stepKind {
 	return map[string]stepKind{
 		"request":   {run: func(c *company) { c.access(c.as(c.pick(append(slices.Clone(c.engineers), "zoe")...))) }},
 		"extension": {run: (*company).extension},
-		"command":   {run: (*company).singleCommand, isAlone: true},
+		"run":       {run: (*company).singleCommand, isAlone: true},
 		"job":       {run: (*company).job},
 		"joiner":    {run: (*company).joiner, revises: true},
 		"leaver":    {run: (*company).leaver, revises: true, alerts: "key_block"},

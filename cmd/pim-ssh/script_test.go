@@ -129,6 +129,7 @@ func runScripts(t *testing.T, files []string) {
 			"code":      withScript((*script).code),
 			"hook":      withScript((*script).hook), "sudorequest": withScript((*script).sudoRequest),
 			"confirmcode": withScript((*script).confirmCode),
+			"rancommand":  withScript((*script).ranCommand),
 			"drilled":     withScript((*script).drilled),
 			"report":      withScript((*script).report), "reportobserving": withScript((*script).reportObserving),
 			"reportenforcing": withScript((*script).reportEnforcing),

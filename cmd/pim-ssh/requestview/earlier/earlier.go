@@ -89,8 +89,11 @@ func grantFields(g client.EarlierGrant) []term.Field {
 }
 
 func terms(g client.EarlierGrant) string {
-	return fmt.Sprintf("for %s on %s, approved by %s", cli.Duration(max(0, g.Until.Sub(g.From))), where(g),
-		cmp.Or(word(summary.Some(g.Approvers, ", ")), "nobody"))
+	length := cli.Duration(max(0, g.Until.Sub(g.From)))
+	if g.Command != "" {
+		length = "one command"
+	}
+	return fmt.Sprintf("for %s on %s, approved by %s", length, where(g), cmp.Or(word(summary.Some(g.Approvers, ", ")), "nobody"))
 }
 
 // reportFields shows why a grant was ended, and what its hosts reported.
@@ -99,6 +102,9 @@ func reportFields(g client.EarlierGrant) []term.Field {
 	var last string
 	for _, r := range g.Reports {
 		line := reportLabels[r.What] + " on " + word(string(r.Host))
+		if g.Command != "" {
+			line = strings.TrimPrefix(line, "sudo ")
+		}
 		if r.Account != "" {
 			line += " as " + word(string(r.Account))
 		}
