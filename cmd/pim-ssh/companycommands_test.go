@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -118,10 +119,12 @@ func (pc *computer) newProcess(line string) *process {
 		args = append(args, word[1]+word[2]+word[3])
 	}
 	cmd, _, _ := commandTree().Find(args) // the command itself reports a mistake
+	flags := []string{"--no-input"}
 	if cmd.Flag("yes") != nil && (cmd.Name() != "login" || joinCode.MatchString(line)) {
-		args = append(args, "--yes")
+		flags = []string{"--yes", "--no-input"}
 	}
-	return &process{pc: pc, name: cmd.CommandPath(), args: append(args, "--no-input"), stdout: pc.outputFile(),
+	end := slices.Index(append(slices.Clone(args), "--"), "--") // what follows belongs to the command of pim-ssh run
+	return &process{pc: pc, name: cmd.CommandPath(), args: slices.Insert(args, end, flags...), stdout: pc.outputFile(),
 		stderr: pc.outputFile(), exited: make(chan int, 1)}
 }
 

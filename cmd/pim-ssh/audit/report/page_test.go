@@ -136,10 +136,11 @@ func TestHostileTextStaysText(t *testing.T) {
 	c.Events[len(c.Events)-1].(*event.GrantOpened).Grant.From = 1 // the first of the grants
 	c.Add(&event.GrantRevoked{Grant: g.ID, Why: broker.Reason{Text: hostile}},
 		&event.GrantReviewed{Grant: g.ID, Person: "frank", Proof: brokertest.Unsigned(statement.Review{Reason: hostile})})
-	for _, what := range []statement.ReportWhat{"ran", "residue", "entered", "drilled"} {
+	for _, what := range []statement.ReportWhat{"residue", "entered", "drilled"} {
 		c.Report("h0", statement.Report{What: what, Service: "sshd", Account: `CORP\SQL`, Command: hostile,
 			Items: []string{hostile}})
 	}
+	c.Report("h0", statement.Report{What: statement.CommandRan, Service: "sudo", Account: `CORP\SQL`, Command: hostile})
 	_, page := pageOf(t, c.Deployment, c.Log)
 	if n := strings.Count(page, "&lt;script&gt;"); n != 8 {
 		t.Errorf("the text stands %d times", n)
