@@ -4,6 +4,7 @@ package compat
 
 import (
 	"context"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -20,7 +21,7 @@ func TestReleasedProgramsAreSparedCommands(t *testing.T) {
 		dave := l.people["dave"]
 		run := func(want string) {
 			t.Helper()
-			_, talk, code := alice.run(today, "run", "postgres@db1", "--why", "INC-42 replica lag", "--no-wait", "--", "uptime")
+			_, talk, code := alice.run(today, "run", "postgres@db1", "--role", "db-admin", "--why", "INC-42 replica lag", "--no-wait", "--", "uptime")
 			if code != 125 || !strings.Contains(talk, want) {
 				t.Fatalf("run exits with %d, and does not say %q:\n%s", code, want, talk)
 			}
@@ -41,12 +42,16 @@ func TestReleasedProgramsAreSparedCommands(t *testing.T) {
 			db1.log.reset()
 			db1.runAgent(b)
 		}
+		// The host enforces with this release for long enough to be asked for a command, and is then downgraded.
+		enforcing := db1.path("lib/pim-ssh/enforcing")
+		must(t, os.MkdirAll(enforcing, 0o755))
 		restartHost(today)
 		waitFor(t, "the brokers accept a command for db1", func() bool {
-			_, talk, _ := alice.run(today, "run", "postgres@db1", "--why", "INC-42 replica lag", "--no-wait", "--", "uptime")
+			_, talk, _ := alice.run(today, "run", "postgres@db1", "--role", "db-admin", "--why", "INC-42 replica lag", "--no-wait", "--", "uptime")
 			return strings.Contains(talk, "an approver with pim-ssh 0.7.0")
 		})
 		id := regexp.MustCompile(`r-[a-z2-7]{26}`).FindString(bob.mustRun(today, 0, "inbox", "--json"))
+		must(t, os.RemoveAll(enforcing))
 		restartHost(old)
 
 		var watch process
