@@ -12,9 +12,8 @@ import (
 
 // circumstances holds the details that a notification shows in addition to its event's summary.
 type circumstances struct {
-	created, expires statement.Time    // when the request was created, and when it expires
-	extends          string            // the grant that the request extends
-	commandAs        statement.Account // set for one command; never its text, which may hold a secret
+	created, expires statement.Time // when the request was created, and when it expires
+	extends          string         // the grant that the request extends
 	approvedBy       []statement.Person
 	denial           string        // the reason that the approver gave for denying
 	standIns         []policy.Name // the fallback approvers who may now decide
@@ -24,6 +23,9 @@ type circumstances struct {
 // withCircumstances adds details from the request's other events to a message, such as who approved it. It ignores read
 // errors, because the broker shuts down anyway if it cannot read its audit log.
 func (q *queue) withCircumstances(m message) message {
+	if m.CommandAs != "" {
+		m.Command = "" // it may hold a secret, so only a SIEM export gets it
+	}
 	if m.Kind == summary.KindAlert || m.ByHost() {
 		return m
 	}
@@ -40,7 +42,6 @@ func (q *queue) withCircumstances(m message) message {
 			m.created = r.Created
 			m.expires = r.Expires
 			m.extends = r.Extends
-			m.commandAs = r.Command.Account
 		case *event.DecisionFiled:
 			if m.Kind == "GrantOpened" && !slices.Contains(m.approvedBy, e.Person) {
 				m.approvedBy = append(m.approvedBy, e.Person)

@@ -61,8 +61,8 @@ func (m message) title() string {
 	access := fmt.Sprintf("%s on %s", m.Role, cmp.Or(hosts, summary.AdminScope))
 	if m.extends != "" {
 		access = "an extension of " + access
-	} else if m.commandAs != "" {
-		access = fmt.Sprintf("one command as %s on %s", m.commandAs, hosts)
+	} else if m.CommandAs != "" {
+		access = fmt.Sprintf("one command as %s on %s", m.CommandAs, hosts)
 	}
 
 	switch topic := topics[m.Kind]; {

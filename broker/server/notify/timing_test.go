@@ -342,7 +342,12 @@ func TestNotificationsLeaveOutACommandsText(t *testing.T) {
 	s := newStory(t, Address{}, nil)
 	g := s.file("alice", func(r *statement.Request) { r.Command = statement.Command{Account: "postgres", Text: "psql hunter2"} })
 	g.Command = "psql hunter2"
+	g.Accounts = []statement.Account{"postgres"}
 	s.log.Open(g, "bob")
+	s.readLog()
+	if queued := fmt.Sprintf("%+v", s.waiting); !strings.Contains(queued, "alice") || strings.Contains(queued, "hunter2") {
+		t.Errorf("a webhook would get these fields: %s", queued)
+	}
 	s.want("alice requests one command as postgres on db1 for 1h", "by bob: one command as postgres on db1 for alice is granted")
 }
 

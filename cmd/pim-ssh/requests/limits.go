@@ -80,6 +80,9 @@ func checkHostNames(ctx context.Context, c *cli.Connection, where roleScope, enr
 func checkLimits(c *cli.Connection, body statement.Request, hosts map[statement.HostName]client.Host) error {
 	role := c.Policy().Roles[body.Role]
 	again := "pim-ssh request " + cli.RoleAndScope(body.Role, body.Hosts, body.Labels)
+	if body.IsCommand() {
+		again = "repeat the command with"
+	}
 	switch length := utf8.RuneCountInString(body.Reason); {
 	case body.Duration > role.Longest:
 		return cli.Usage("--for "+cli.Duration(role.Longest), "%s allows at most %s; you requested %s", body.Role,
