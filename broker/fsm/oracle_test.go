@@ -75,6 +75,8 @@ func drawRole(r *rand.Rand) oracle.Policy {
 	role.LeastReason = maybe(r, r.IntN(4))
 	role.Ticket = maybe(r, "INC-")
 	role.ApproverReason = r.IntN(4) == 0
+	role.Accounts = []string{"postgres"}
+	role.CommandsOnly = r.IntN(8) == 0 && !role.None && role.Active == nil
 	return oracle.Policy{Groups: map[string][]string{"one": some(r, oraclePeople), "two": some(r, oraclePeople)},
 		Roles: map[string]oracle.Role{"db-admin": role}}
 }
@@ -86,6 +88,12 @@ func drawRequest(r *rand.Rand, role oracle.Role) oracle.Request {
 		At: maybe(r, second(r, 60)), Expires: int64(startTime) + 80,
 		Duration: 1 + r.Int64N(40), Reason: "why"[:1+r.IntN(3)],
 		Ticket: []string{"", "INC-7", "INC-", "xINC-7"}[r.IntN(4)], Revision: 1}}
+	if r.IntN(5) == 0 || (role.CommandsOnly && r.IntN(2) == 0) {
+		a.Command = "uptime"
+		a.Account = []string{"postgres", "postgres", "root"}[r.IntN(3)]
+		a.Hosts = a.Hosts[:1]
+		a.At = 0
+	}
 	for range r.IntN(6) {
 		y := oracle.Approval{Person: oraclePeople[r.IntN(len(oraclePeople))], Created: second(r, 60),
 			Reason: maybe(r, "ok"), Duration: maybe(r, 1+r.Int64N(a.Duration))}
@@ -148,6 +156,11 @@ func written(p oracle.Policy, doc *policy.Document, r *policy.Role) {
 	if o.Ticket != "" {
 		r.Ticket = o.Ticket + "[0-9]"
 	}
+	if o.CommandsOnly {
+		doc.V = policy.Version
+		r.CommandsOnly = true
+		r.Sudo = nil
+	}
 }
 
 func typed[T ~string](list []string) (all []T) {
@@ -167,6 +180,7 @@ func dossierOf(dep *deployment, a oracle.Request) broker.Dossier {
 	r.Duration = statement.Seconds(a.Duration)
 	r.Reason = a.Reason
 	r.Ticket = a.Ticket
+	r.Command = statement.Command{Account: statement.Account(a.Account), Text: a.Command}
 	d := broker.Dossier{Request: dep.sign(r, key(a.Person))}
 	for _, y := range a.Approvals {
 		yes := dep.draftDecision(statement.Person(y.Person), statement.Approve, d.Request)

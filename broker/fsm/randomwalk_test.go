@@ -233,6 +233,12 @@ func (w *randomWalk) fileRequest(*rapid.T) {
 	if in := pick[statement.Seconds](w, "scheduled", 0, 0, 0, 60, 1200); in != 0 {
 		r.At = r.Created.Add(in)
 	}
+	if text := pick(w, "command", "", "", "", "id", "uptime"); text != "" && len(hosts) == 1 && r.At == 0 {
+		r.Command = statement.Command{Account: statement.Account(oracle.Lab().Roles[string(role)].Accounts[0]), Text: text}
+		if w.rarely("account") {
+			r.Command.Account = "root"
+		}
+	}
 	p := w.sign(r, key(signer))
 	number := w.number
 	w.requests = append(w.requests, number)

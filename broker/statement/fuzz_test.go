@@ -12,7 +12,7 @@ import (
 
 // FuzzOpen opens arbitrary proofs. Whatever opens must be canonical and have only signatures from the seed corpus.
 func FuzzOpen(f *testing.F) {
-	for _, b := range bodies(f) {
+	for _, b := range append(bodies(f), oneCommand()) {
 		wire, err := json.Marshal(sign(f, b, signers(b.Header().Kind, signtest.SecurityEd25519("alice"))...))
 		if err != nil {
 			f.Fatal(err)
@@ -37,7 +37,7 @@ func FuzzOpen(f *testing.F) {
 
 // FuzzPayload signs arbitrary payloads, so that the checks after the signature run too.
 func FuzzPayload(f *testing.F) {
-	for _, b := range bodies(f) {
+	for _, b := range append(bodies(f), oneCommand()) {
 		payload, err := statement.Encode(b)
 		if err != nil {
 			f.Fatal(err)

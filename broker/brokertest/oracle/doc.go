@@ -5,8 +5,8 @@
 //
 // It is not the model of the policy. That is broker/brokertest/model, where every new setting belongs. This package
 // knows only as much of policy version 2 as it needs to tell when a request opens: listed users, groups, eligibility,
-// quorums, fallbacks, reasons and tickets. Its requests are unsigned and its policies are Go values, so it cannot call
-// that model.
+// quorums, fallbacks, reasons and tickets. It also knows requests for one command. Its requests are unsigned and its
+// policies are Go values, so it cannot call that model.
 //
 // Read policy.go for what one policy allows, then request.go and step.go for the life of a request. rules8.go has what
 // rules version 8 adds about extensions, hooks, blocks and restores.

@@ -28,6 +28,9 @@ type Role struct {
 	LeastReason    int
 	Ticket         string // a ticket must be this prefix and one digit; "" accepts any ticket
 	ApproverReason bool
+
+	Accounts     []string // the accounts in which a command may run
+	CommandsOnly bool
 }
 
 // Eligibility makes a user or a group eligible for a role.
@@ -58,11 +61,11 @@ func Lab() Policy {
 		Operators: []string{"dave"}, Auditors: []string{"frank"}, Stewards: []string{"dave"},
 		Roles: map[string]Role{
 			"db-admin": {Hosts: []string{"db1", "db2"}, Eligible: []Eligibility{{Who: "engineers"}}, Parts: one(1),
-				Longest: 4 * 3600, Pending: 24 * 3600},
+				Longest: 4 * 3600, Pending: 24 * 3600, Accounts: []string{"postgres"}},
 			"root": {Hosts: []string{"db1", "db2", "web1"}, Eligible: []Eligibility{{Who: "alice"}, {Who: "bob"}},
-				Parts: one(2), Longest: 3600, Pending: 3600},
+				Parts: one(2), Longest: 3600, Pending: 3600, Accounts: []string{"root"}},
 			"web-deploy": {Hosts: []string{"web1"}, Eligible: []Eligibility{{Who: "engineers"}}, None: true,
-				Longest: 8 * 3600, Pending: 3600},
+				Longest: 8 * 3600, Pending: 3600, Accounts: []string{"deploy"}},
 		},
 	}
 }
@@ -108,10 +111,11 @@ func (p Policy) maySee(a Terms, person string) bool {
 		p.mayDecide(p.Roles[a.Role], person, 1<<40)
 }
 
-// meetsDemands reports whether a request's reason and ticket are what the role demands.
+// meetsDemands reports whether a request's reason, ticket and command are what the role demands.
 func meetsDemands(role Role, a Terms) bool {
 	digit, begins := strings.CutPrefix(a.Ticket, role.Ticket)
-	return len(a.Reason) >= role.LeastReason &&
+	fitsCommand := slices.Contains(role.Accounts, a.Account) || (a.Command == "" && !role.CommandsOnly)
+	return len(a.Reason) >= role.LeastReason && fitsCommand &&
 		(role.Ticket == "" || (begins && len(digit) == 1 && digit >= "0" && digit <= "9"))
 }
 

@@ -31,6 +31,7 @@ type Terms struct {
 	Hosts                          []string
 	Created, At, Expires, Duration int64
 	Reason, Ticket                 string
+	Account, Command               string // both are "" in a request for a shell
 	IsExtension                    bool
 	Revision                       int // the policy revision that the requester had
 }
@@ -41,7 +42,8 @@ func (a Terms) requestsTheSame(b Terms, rules int) bool {
 	if a.Person != b.Person || a.Role != b.Role || !slices.Equal(a.Hosts, b.Hosts) {
 		return false
 	}
-	return rules < rulesComparingTerms || (a.At == b.At && a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket)
+	return rules < rulesComparingTerms || (a.At == b.At && a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket &&
+		a.Account == b.Account && a.Command == b.Command)
 }
 
 func (a Terms) begins() int64 { return max(a.Created, a.At) }
@@ -91,7 +93,7 @@ type Request struct {
 func TermsOf(r statement.Request) Terms {
 	return Terms{Person: string(r.Person), Role: string(r.Role), Hosts: names(r.Hosts), Created: int64(r.Created),
 		At: int64(r.At), Expires: int64(r.Expires), Duration: int64(r.Duration), Reason: r.Reason, Ticket: r.Ticket,
-		IsExtension: r.Extends != "", Revision: int(r.Policy.Revision)}
+		Account: string(r.Command.Account), Command: r.Command.Text, IsExtension: r.Extends != "", Revision: int(r.Policy.Revision)}
 }
 
 // ApprovalOf converts a signed decision to the oracle's Approval type.
@@ -163,7 +165,7 @@ func (p Policies) current() Policy { return p[len(p)-1] }
 func (p Policies) MaySee(a Terms, person string) bool { return p.current().maySee(a, person) }
 
 // Opens returns the period in which the request gives access on each of its hosts. It returns nil if the request lacks
-// approvals, or the reason or ticket that the role requires.
+// approvals, or the reason, ticket or command that the role requires.
 func (p Policies) Opens(r Request) map[string]Window {
 	now := p.current()
 	role := now.Roles[r.Role]

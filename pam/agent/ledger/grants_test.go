@@ -72,6 +72,7 @@ func TestExtensionContinuesTheSameAccessWithoutAGap(t *testing.T) {
 		"of another grant": {func(g *Grant) { g.Extends = g.ID }, false},
 		"of another user":  {func(g *Grant) { g.Person = "erin" }, false},
 		"of another role":  {func(g *Grant) { g.Role = "root" }, false},
+		"for a command":    {func(g *Grant) { g.Command = "uptime" }, false},
 		"after a gap":      {func(g *Grant) { g.From = earlier.Until + 1 }, false},
 		"no longer": {func(g *Grant) {
 			g.From = earlier.From
@@ -84,6 +85,10 @@ func TestExtensionContinuesTheSameAccessWithoutAGap(t *testing.T) {
 		if g.IsExtensionOf(earlier.Grant, h.Host()) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
+	}
+	earlier.Command = "uptime"
+	if g, _ := h.Lookup(second.Stem()); g.IsExtensionOf(earlier.Grant, h.Host()) {
+		t.Error("a shell extends a command's grant")
 	}
 }
 
