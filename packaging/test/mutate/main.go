@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 
 	"pim-ssh/packaging/test/trusted"
@@ -20,9 +21,11 @@ const (
 )
 
 type options struct {
-	top     string   // the module's directory
-	paths   []string // files and packages to mutate, relative to top; empty for all trusted files
-	trusted []string // the source files in which a bug could give access; see packaging/test/trusted
+	top     string         // the module's directory
+	paths   []string       // files and packages to mutate, relative to top; empty for all trusted files
+	trusted []string       // the source files in which a bug could give access; see packaging/test/trusted
+	mutants *regexp.Regexp // if it is set, it selects mutants by their name
+	tests   string         // if it is set, only the tests that match it run
 	force   bool
 	jobs    int
 }
@@ -32,6 +35,11 @@ func main() {
 	var o options
 	flag.BoolVar(&o.force, "force", false, "ignore the results of earlier runs")
 	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many tests run at once")
+	flag.Func("mutants", "try only the mutants whose `name` matches, such as '^Agent.TakeCommand:'", func(s string) (err error) {
+		o.mutants, err = regexp.Compile(s)
+		return err
+	})
+	flag.StringVar(&o.tests, "tests", "", "run only the tests whose `name` matches")
 	flag.Parse()
 	o.paths = flag.Args()
 

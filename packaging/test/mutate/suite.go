@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -63,7 +64,7 @@ func (r *runner) suite(dir string) (*suite, error) {
 		return nil, err
 	}
 
-	list, err := r.sandbox(s, "-test.list=^(Test|Fuzz|Example)").run()
+	list, err := r.sandbox(s, "-test.list="+cmp.Or(r.tests, "^(Test|Fuzz|Example)")).run()
 	if err != nil {
 		return nil, err
 	}

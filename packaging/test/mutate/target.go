@@ -114,6 +114,12 @@ func loadTargets(o options) ([]*target, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", dir, err)
 		}
+		if o.mutants != nil {
+			t.whole = false
+			for _, m := range t.mutants {
+				m.selected = m.selected && o.mutants.MatchString(m.name)
+			}
+		}
 		targets = append(targets, t)
 	}
 	return targets, nil

@@ -63,7 +63,7 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 	}
 
 	for _, dir := range testDirs {
-		version := hashOf(sources[dir])
+		version := hashOf(sources[dir]) + r.tests
 		pending := slices.DeleteFunc(slices.Clone(t.mutants), func(m *mutant) bool {
 			passed, tried := m.result.Passed[dir]
 			// A survivor is normally tried again when the tests have changed. Skip that if survivors/ explains the
