@@ -28,7 +28,7 @@ func (a *accessCase) compareAdmission() error {
 		a.flaws = []string{then.SpoilAdmission(admission)}
 	}
 	body := admission.Token
-	proof := a.d.HostToken(admission)
+	proof := a.signToken(admission)
 	a.proofs = []statement.Proof{proof}
 
 	why, err := a.compareAdmissionAt(body.Created, body, proof)
@@ -44,6 +44,22 @@ func (a *accessCase) compareAdmission() error {
 		return err
 	}
 	return a.compareEnrolment(body, proof)
+}
+
+// signToken signs a token alone, or as part of a batch.
+func (a *accessCase) signToken(admission *generate.Admission) statement.Proof {
+	if a.chance(25) {
+		var flaw generate.BatchFlaw
+		if a.flaws == nil && a.chance(50) {
+			flaw = generate.Pick(a.Rand, generate.BatchFlaws...)
+			a.flaws = []string{"batch: " + flaw.Name}
+			a.Count("flaw: " + a.flaws[0])
+		}
+		if proof, isBatched := a.d.BatchedHostToken(admission, flaw); isBatched {
+			return proof
+		}
+	}
+	return a.d.HostToken(admission)
 }
 
 func (a *accessCase) compareAdmissionAt(now statement.Time, body statement.HostToken,
@@ -65,6 +81,9 @@ func (a *accessCase) compareAdmissionAt(now statement.Time, body statement.HostT
 		return why, fmt.Errorf("the product admits %+v, but the model %+v", got, want)
 	}
 	a.Count("admitted: by " + admitter(got))
+	if len(got.Batch) > 0 {
+		a.Count("admitted: in a batch")
+	}
 	return why, nil
 }
 

@@ -26,12 +26,13 @@ import (
 
 func compareGrantFields(got broker.Grant, want model.Grant) error {
 	const format = "%s of %s (account %q) for role %s on %v %v from %d until %d, keys %v, admin %q, extends %q, " +
-		"offline %s %d, own account %q"
+		"offline %s %d, own account %q, sudo from %q, permit %v, command %q"
 	product := fmt.Sprintf(format, got.ID, got.Person, got.Account, got.Role, got.Hosts, got.Labels, int64(got.From),
-		int64(got.Until), got.Keys, got.Admin, got.Extends, got.Offline.Mode, got.Offline.Grace, got.OwnAccount)
+		int64(got.Until), got.Keys, got.Admin, got.Extends, got.Offline.Mode, got.Offline.Grace, got.OwnAccount,
+		got.SudoFrom, got.Permit, got.Command)
 	expected := fmt.Sprintf(format, want.ID, want.Person, want.Account, want.Role, want.Hosts, want.Labels, want.From,
 		want.Until, want.Keys, want.Admin, want.Extends, want.Rights.Offline.Mode, want.Rights.Offline.Grace,
-		want.Rights.OwnAccount)
+		want.Rights.OwnAccount, want.Rights.SudoFrom, want.Rights.Permit, want.Command)
 	if product != expected {
 		return fmt.Errorf("the grants differ:\nproduct: %s\nmodel:   %s", product, expected)
 	}
@@ -76,7 +77,8 @@ func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model
 			}
 		}
 	}
-	if role := doc.Roles[got.Role]; got.Record != role.Record || got.RootEquivalent != role.RootEquivalent {
+	role := doc.Roles[got.Role]
+	if got.Record != role.Record || got.RootEquivalent != (role.RootEquivalent && want.Command == "") {
 		return fmt.Errorf("the grant has record %q and root_equivalent %t, unlike its role", got.Record,
 			got.RootEquivalent)
 	}

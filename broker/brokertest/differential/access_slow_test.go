@@ -20,7 +20,10 @@ func TestAccess(t *testing.T) {
 	outcomes.Require(t, 0, "enrolment: verified", "enrolment: in doubt", "enrolment: refused", "enrolment: pinned",
 		"enrolment: left out of the pins", "valid: block", "valid: unblock", "valid: restore", "valid: removal",
 		"reader: proved", "reader: refused", "certificate accepted: true", "certificate accepted: false",
-		"granted: to a user who was listed again")
+		"granted: to a user who was listed again", "admitted: in a batch")
+	for _, flaw := range generate.BatchFlaws {
+		outcomes.Require(t, 0, "flaw: batch: "+flaw.Name)
+	}
 	for _, flaw := range generate.Flaws {
 		outcomes.Require(t, 0, "flaw: "+flaw.Name)
 	}

@@ -23,7 +23,7 @@ const accessCasesPerPolicy = 60
 
 // accessWays has those ways twice that the roles of other ways seldom use too.
 var accessWays = append([]model.Way{model.WayFallback, model.WayExtension, model.WayAdminRole,
-	model.WayEmergency}, model.AllWays...)
+	model.WayEmergency, model.WayCommandsOnly}, model.AllWays...)
 
 // TestSomeAccess is the start of TestAccess, which runs enough cases to reach every outcome.
 func TestSomeAccess(t *testing.T) { compareAccessCases(t, 1200) }

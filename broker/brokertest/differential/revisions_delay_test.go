@@ -106,14 +106,18 @@ var smallChanges = map[string]func(*policy.Document){
 		r.Eligible = r.Eligible[:1]
 		r.Dated = append(r.Dated, policy.Eligibility{Who: "kim", Until: generate.Start})
 	}),
-	"remove dated eligibility":    inTarget(func(r *policy.Role) { r.Dated = nil }),
-	"give it to another user":     inTarget(func(r *policy.Role) { r.Dated[0].Who = "jo" }),
-	"begin it later":              inTarget(func(r *policy.Role) { r.Dated[0].From++ }),
-	"end it earlier":              inTarget(func(r *policy.Role) { r.Dated[0].Until-- }),
-	"never end it":                inTarget(func(r *policy.Role) { r.Dated[0].Until = 0 }),
-	"extend it to all hosts":      inTarget(func(r *policy.Role) { r.Dated[0].Hosts = nil }),
-	"move it to another host":     inTarget(func(r *policy.Role) { r.Dated[0].Hosts.Names[1] = "web1" }),
-	"remove an active user":       inTarget(func(r *policy.Role) { r.Active = nil }),
+	"remove dated eligibility": inTarget(func(r *policy.Role) { r.Dated = nil }),
+	"give it to another user":  inTarget(func(r *policy.Role) { r.Dated[0].Who = "jo" }),
+	"begin it later":           inTarget(func(r *policy.Role) { r.Dated[0].From++ }),
+	"end it earlier":           inTarget(func(r *policy.Role) { r.Dated[0].Until-- }),
+	"never end it":             inTarget(func(r *policy.Role) { r.Dated[0].Until = 0 }),
+	"extend it to all hosts":   inTarget(func(r *policy.Role) { r.Dated[0].Hosts = nil }),
+	"move it to another host":  inTarget(func(r *policy.Role) { r.Dated[0].Hosts.Names[1] = "web1" }),
+	"remove an active user":    inTarget(func(r *policy.Role) { r.Active = nil }),
+	"allow only commands": inTarget(func(r *policy.Role) {
+		r.Active = nil
+		r.CommandsOnly = true
+	}),
 	"end active earlier":          inTarget(func(r *policy.Role) { r.Active[0].Until-- }),
 	"make a requester active":     inTarget(func(r *policy.Role) { r.Active[0].Who = "kim" }),
 	"remove a fallback":           inTarget(func(r *policy.Role) { r.Fallback = nil }),

@@ -14,6 +14,7 @@ func fitRole(doc *policy.Document, name statement.RoleName, role policy.Role) {
 	fitQuorum(doc, &role)
 	fitRights(doc, &role)
 	fitMFA(doc, &role)
+	role.CommandsOnly = role.CommandsOnly && fitsCommandsOnly(role)
 	role.Trusts = nil
 	doc.Roles[name] = role
 	for issuer, exposure := range doc.Exposure(name) {

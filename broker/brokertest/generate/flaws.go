@@ -22,7 +22,7 @@ type messageFlaw struct {
 
 // Flaws lists every flaw that can be applied to a plan.
 var Flaws = slices.Concat(requestFlaws, approvalFlaws, certificateFlaws, demandFlaws, malformedFlaws, TimeFlaws,
-	extensionFlaws,
+	extensionFlaws, commandFlaws,
 	flawsOf(statement.KindRequest, signatureFlaws, tokenFlaws, jobTokenFlaws),
 	flawsOf(statement.KindDecision, signatureFlaws, tokenFlaws, passkeyFlaws),
 	flawsOf(statement.KindCertificate, signatureFlaws))

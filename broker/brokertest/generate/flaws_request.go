@@ -155,6 +155,9 @@ var certificateFlaws = []Flaw{
 			c.By.Key = PlainKey(string(p.Requester.Person))
 		}
 	}),
+	certificateFlaw("without the touch that the request needed", func(role policy.Role, p *Plan) bool {
+		return role.NeedsTouch() && usesSecurityKey(&p.Requester)
+	}, func(_ *Deployment, p *Plan, c *Certificate) { c.By.Key = PlainKey(string(p.Requester.Person)) }),
 	certificateFlaw("by another login or CI job", func(_ policy.Role, p *Plan) bool { return hasToken(&p.Requester) },
 		func(_ *Deployment, _ *Plan, c *Certificate) { c.By.Key = PlainKey("job 3") }),
 	certificateFlaw("for a listed key", always, func(d *Deployment, p *Plan, c *Certificate) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/model"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -92,7 +93,9 @@ func (d *Deployment) plan(way Way, name statement.RoleName, host Host, requester
 		p.Request.Keys = []statement.Key{PlainKey("session " + string(requester.Person)).Public}
 		d.chooseHosts(p, hosts, role.ByLabel && (way == "by-label" || Chance(r, 40)))
 	}
-	if way == "extension" {
+	if role.CommandsOnly || (way == model.WayCommand && len(role.Accounts) > 0) {
+		p.LimitToCommand(Pick(r, role.Accounts...))
+	} else if way == "extension" {
 		p.Request.Extends = randomGrantID(d)
 		p.Request.At = at.Add(step)
 	}

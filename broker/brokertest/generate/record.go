@@ -19,6 +19,8 @@ type record struct {
 	tokens     map[string]string // the provider's public key that signed each token
 }
 
+// signedBytes identifies a signature. For a signature over the root of a batch, payload is zero, because the model
+// decides which payloads it covers.
 type signedBytes struct{ payload, signature statement.Hash }
 
 func newRecord(parent *record) *record {
@@ -94,7 +96,9 @@ func (d *Deployment) Signed(p statement.Proof) model.Signed {
 	s := model.Signed{Payload: p.Payload}
 	hash := p.Hash()
 	for _, signature := range p.Signatures {
-		s.Signatures = append(s.Signatures, d.record.signature(signedBytes{hash, statement.HashOf(signature)}))
+		made := statement.HashOf(signature)
+		s.Signatures = append(s.Signatures, cmp.Or(d.record.signature(signedBytes{hash, made}),
+			d.record.signature(signedBytes{signature: made})))
 	}
 	if _, rest, hasToken := bytes.Cut(p.Payload, []byte(`"sign_in":{`)); hasToken {
 		_, rest, _ = bytes.Cut(rest, []byte(`"token":"`))

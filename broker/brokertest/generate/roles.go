@@ -112,6 +112,7 @@ var traits = []trait{
 		role.OnFinding = when(has, policy.OnFindingWithhold)
 	}},
 	{"checks of brokers", 10, drawChecksOfBrokers},
+	{"commands_only", 0, drawCommandsOnly},
 	{"admin", 3, func(r *rand.Rand, role *policy.Role, has bool) {
 		role.Admin = when(has, Pick(r, statement.Operator, statement.Auditor))
 	}},
@@ -160,6 +161,8 @@ var wayRoles = map[Way]struct {
 	"sudo":                {"sudo", func(r policy.Role) bool { return len(r.Sudo) > 0 && r.SudoFrom == "" }},
 	"further-certificate": {"accounts", policy.Role.HasLogins},
 	"extension":           {"accounts", policy.Role.HasLogins},
+	"command":             {"sudo", func(r policy.Role) bool { return len(r.Accounts) > 0 && len(r.Sudo) > 0 }},
+	"commands-only":       {"commands_only", func(r policy.Role) bool { return r.CommandsOnly }},
 	"admin-role":          {"admin", func(r policy.Role) bool { return r.Admin != "" }},
 }
 

@@ -1,5 +1,5 @@
 // Package model says who may do what, on which host and until when. It is a second, deliberately simple implementation
-// of all the policy's rules (version 6), and tests compare its answers with the product's. It follows the manual, above
+// of all the policy's rules (version 8), and tests compare its answers with the product's. It follows the manual, above
 // all policy.yaml(5) and dev/formats.md. It imports only the standard library, and prefers brute force to efficient
 // algorithms.
 //
@@ -22,8 +22,10 @@
 //
 // # Other questions
 //
-// Read these files only if you need their topic. Of them, the core uses only names.go.
+// Read these files only if you need their topic. Of them, the core uses only the first three.
 //
+//	command.go     how a request for one command narrows its role
+//	batch.go       which host tokens a signature over a batch covers
 //	names.go       how an SSO name is escaped, and whose namesake it is
 //	chain.go       which revision may follow which, and after what delay
 //	removals.go    which revisions need not wait

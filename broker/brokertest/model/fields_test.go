@@ -58,8 +58,6 @@ var harmless = map[string]string{
 	"restore.backup":  "it describes the audit log",
 	"restore.extra":   "nothing that decides access reads it",
 
-	"host-token.batch": "it is part of the signature, and the model is told who signed",
-
 	"end":             "it only ends access, which a host does without any signature",
 	"subject-block":   "only brokers enforce it, so lifting it gives no more than the model allows",
 	"factor":          "it changes a TOTP secret, which only brokers check",

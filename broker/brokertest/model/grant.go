@@ -24,6 +24,7 @@ type Grant struct {
 	Keys        []string          // the keys that may get certificates, sorted
 	Admin       string            // "operator", "auditor" or ""
 	Extends     string            // the ID of the grant whose sessions continue under this one
+	Command     string            // if it is set, a login may only run this, and all of the grant's logins together only once
 	Ways        []Way
 	Rights      Role
 
@@ -57,7 +58,7 @@ func (c Chain) Prove(p GrantProof, published Published) (Grant, Reason) {
 func (c Chain) grant(r request, decisions []*message, published Published) (Grant, Reason) {
 	g := Grant{
 		ID: r.grantID, Person: r.Person, Role: r.Role, Account: r.by.account, Hosts: r.Hosts, Labels: r.Labels,
-		Keys: r.Keys, Admin: r.Admin, Extends: r.Extends, Rights: r.role,
+		Keys: r.Keys, Admin: r.Admin, Extends: r.Extends, Command: r.Command.Text, Rights: r.rights(),
 		request: r, since: c[r.Policy.Revision-1:], newest: r.Created,
 	}
 

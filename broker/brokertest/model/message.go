@@ -41,6 +41,7 @@ type Signature struct {
 	Origin    string // only for passkeys: the URL of the page that asked for the signature
 	Synced    bool   // passkeys: it can be copied to other devices
 	Framed    bool   // passkeys: the page was in a frame of another origin
+	Root      string // if the signature is over the root of a batch instead of the payload: that root, in hex
 }
 
 // isFor reports whether the signature is valid for a kind of message. A security key must always be touched.
@@ -108,6 +109,7 @@ type message struct {
 	At        Time              `json:"at"`        // a request's scheduled start
 	Extends   string            `json:"extends"`   // the ID of the grant that a request extends
 	Admin     string            `json:"admin"`     // the admin duty that a request is for
+	Command   Command           `json:"command"`   // the one command that a request is for
 	Hosts     []string          `json:"hosts"`     // used in requests and decisions
 	Duration  Seconds           `json:"duration"`  // used in requests and decisions
 	Reason    string            `json:"reason"`    // used in requests and decisions
@@ -122,6 +124,7 @@ type message struct {
 	Addresses []string          `json:"addresses"` // used in host tokens
 	Pool      string            `json:"pool"`      // used in host tokens
 	Admitted  Time              `json:"admitted"`  // in a host token, when the machine got its first token
+	Batch     []string          `json:"batch"`     // a host token's path to the root of its batch
 	Identity  string            `json:"identity"`  // the host's identity key, in a host removal
 	Of        string            `json:"of"`        // the user whose keys a block is about
 	Lift      bool              `json:"lift"`      // turns a block into an unblock
@@ -140,7 +143,7 @@ func decode(s Signed) *message {
 		m.Kind = ""
 	}
 	if len(s.Signatures) == 1 {
-		m.signature = s.Signatures[0]
+		m.signature = s.Signatures[0].covering(s.Payload, m.Batch)
 	}
 	return m
 }

@@ -98,6 +98,8 @@ type Role struct {
 		Grace Seconds `json:"grace"`
 	} `json:"offline"`
 
+	CommandsOnly bool `json:"commands_only"`
+
 	Eligible    []string      `json:"eligible"`
 	Dated       []Eligibility `json:"dated"`
 	Active      []Eligibility `json:"active"`

@@ -44,6 +44,7 @@ const (
 	UnknownRole      Reason = "unknown-role"
 	NotEligible      Reason = "not-eligible"
 	WrongScope       Reason = "wrong-scope"
+	CommandRequired  Reason = "command-required"
 	NoOwnAccount     Reason = "no-own-account"
 	ForeignKey       Reason = "foreign-key"
 	ReasonOrTicket   Reason = "reason-or-ticket"

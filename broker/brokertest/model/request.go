@@ -38,7 +38,7 @@ func (c Chain) checkRequest(m *message, published Published) (request, Reason) {
 	p := c.Newest()
 	r := request{message: m, policy: p, role: p.Roles[m.Role], by: by}
 	r.active = r.isActiveUnder(p)
-	return r, cmp.Or(r.checkContent(), r.checkSigner())
+	return r, cmp.Or(r.checkContent(), r.checkCommand(), r.checkSigner())
 }
 
 func (r request) checkContent() Reason {

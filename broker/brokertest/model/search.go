@@ -94,13 +94,14 @@ func (v *HostView) MayLast(grantID string, u Use) (until Time) {
 }
 
 // continues reports whether a session that began under one grant may keep running under an extension of that grant.
-// Both must have the same holder and role, and there must be no gap between their windows. These conditions may be met
-// under the current policy revision or under any earlier revision.
+// Both must have the same holder and role, and there must be no gap between their windows. Neither may be for a
+// command. These conditions may be met under the current policy revision or under any earlier revision.
 func (v *HostView) continues(extension *message, u Use) bool {
 	for n := len(v.chain); n > 0; n-- {
 		for _, first := range v.windows(v.chain[:n], extension.Extends, u) {
 			for _, next := range v.windows(v.chain[:n], extension.grantID, u) {
-				if next.Role == first.Role && next.request.hasSameHolder(first.request) && next.From <= first.Until {
+				if next.Role == first.Role && next.request.hasSameHolder(first.request) && next.From <= first.Until &&
+					first.Command == "" && next.Command == "" {
 					return true
 				}
 			}

@@ -26,13 +26,15 @@ const (
 	WayFurtherCertificate Way = "further-certificate"
 	WayExtension          Way = "extension"
 	WayAdminRole          Way = "admin-role"
+	WayCommand            Way = "command"
+	WayCommandsOnly       Way = "commands-only"
 )
 
 // AllWays lists every Way.
 var AllWays = []Way{
 	WayListedApproval, WayQuorumParts, WayFallback, WayNoApproval, WayActive, WayEmergency, WaySSORequester,
 	WaySSOApprover, WayCIJob, WayPasskey, WayMFA, WayLimitedEligibility, WayByLabel, WaySharedAccount, WayOwnAccount,
-	WaySudo, WayFurtherCertificate, WayExtension, WayAdminRole,
+	WaySudo, WayFurtherCertificate, WayExtension, WayAdminRole, WayCommand, WayCommandsOnly,
 }
 
 // ways lists the policy features that the grant relies on, such as passkeys or fallback approvers. The result does not
@@ -65,6 +67,8 @@ func (g Grant) ways(seated []approval) []Way {
 		WaySudo:               len(role.Sudo) > 0,
 		WayExtension:          g.Extends != "",
 		WayAdminRole:          g.Admin != "",
+		WayCommand:            g.Command != "",
+		WayCommandsOnly:       role.CommandsOnly,
 	}
 	return filter(AllWays, func(way Way) bool { return uses[way] })
 }

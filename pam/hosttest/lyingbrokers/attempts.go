@@ -21,7 +21,8 @@ const maxSessions = 4
 // requiredOutcomes must occur during a run. Without them, the checks could pass without testing anything.
 var requiredOutcomes = []string{"login: allowed", "login: refused", "sudo: allowed", "sudo: refused",
 	"sudo: allowed from a shared account", "honest delivery: login works", "honest delivery: sudo works",
-	"session: continues under an extension", "host: follows a revision"}
+	"session: continues under an extension", "host: follows a revision", "command: started",
+	"command: not started again"}
 
 // attempt tries to log in and to run sudo under a grant. Usually it acts like the grant's holder, but sometimes it
 // tries a forgery, as compromised brokers would.
@@ -36,6 +37,7 @@ func (s *simulation) attempt(r *request) {
 		s.tryLogin(l)
 		s.tryAccountPhase(l.account)
 	}
+	s.tryCommands(r)
 	if len(r.role.Sudo) > 0 && s.chance(60) {
 		s.trySudo(r, false)
 	} else if s.chance(40) {
@@ -183,6 +185,8 @@ func (s *simulation) checkSudoStart(run *session, reply Reply) {
 		if why == model.OK && g.Rights.SudoFrom != "" {
 			if run.login == nil || !s.expect.isSameHolder(r, run.login.grants[0]) {
 				why = otherHolder
+			} else if run.login.grants[0].isCommand() {
+				why = callerIsCommand
 			} else {
 				s.count("sudo: allowed from a shared account")
 			}

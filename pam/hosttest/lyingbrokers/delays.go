@@ -18,6 +18,27 @@ var dropDelay = revision("shorten or remove the delay", func(s *simulation, doc 
 	doc.Stewards.Delay = generate.Pick(s.rand, 0, 30*minute)
 })
 
+// removals only take access away, so the host must apply them without a delay.
+var removals = []*action{removeEngineer, removeSigner, revision("end an eligibility",
+	editRole(func(_ *simulation, role *policy.Role) { role.Eligible = role.Eligible[:min(1, len(role.Eligible))] }))}
+
+var removeEngineer = revision("remove an engineer", func(_ *simulation, doc *policy.Document, _ *request) {
+	dropEngineer(doc)
+})
+
+func dropEngineer(doc *policy.Document) {
+	engineers := doc.Groups["engineers"]
+	doc.Groups["engineers"] = engineers[min(1, len(engineers)):]
+}
+
+// nearRemovals look as if they only took access away, but must wait.
+var nearRemovals = []*action{requireCommands, shortenRole,
+	revision("remove a role", func(_ *simulation, doc *policy.Document, _ *request) { delete(doc.Roles, twinRole) }),
+	revision("remove an engineer, and widen a role", func(s *simulation, doc *policy.Document, _ *request) {
+		dropEngineer(doc)
+		s.widen(doc)
+	})}
+
 // recovery makes an action in which custodians sign a policy revision instead of the stewards. If back is 0, the new
 // revision follows the newest revision. If back is 1, the two get the same number, which forks the policy.
 //

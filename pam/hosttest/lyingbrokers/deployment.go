@@ -62,7 +62,7 @@ func newDeployment(r *rand.Rand, env *environment) *deployment {
 	// Leave out the ways to get access that the fixed roles and the plots already test.
 	ways := slices.DeleteFunc(hostWays(), func(way model.Way) bool {
 		return slices.Contains([]model.Way{model.WayListedApproval, model.WaySharedAccount, model.WayExtension,
-			model.WaySudo, model.WaySSORequester}, way)
+			model.WaySudo, model.WaySSORequester, model.WayCommand}, way)
 	})
 	// List WayFallback a second time, so that it is picked more often. Its requests are granted only about half as
 	// often as those of the other ways.

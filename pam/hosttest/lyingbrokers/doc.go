@@ -8,6 +8,7 @@
 //
 //   - nothing starts that the model refuses;
 //   - no session, timer or sudo rule outlasts its grant;
+//   - a login under a command's grant gets only that command, and only once;
 //   - what the host has seen revoked, blocked, stopped or expired stays so;
 //   - after an honest delivery, a valid grant works.
 //

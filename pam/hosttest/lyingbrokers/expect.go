@@ -16,19 +16,20 @@ import (
 // More reasons why the host must refuse access. Package model does not have them, because it does not track the facts
 // that they depend on, such as what this host has seen.
 const (
-	neverShown     model.Reason = "the host has no proof of the grant"
-	seenExpired    model.Reason = "the host has seen the grant expire"
-	boottimeOver   model.Reason = "the window is over by the boottime clock"
-	clockBehind    model.Reason = "the host has seen a later time"
-	leftPool       model.Reason = "the host has left its pool"
-	badCertificate model.Reason = "the certificate is forged or malformed"
-	revisionLost   model.Reason = "the host has had a newer revision"
-	hostCloned     model.Reason = "the host is a clone"
-	lacksList      model.Reason = "the host may have lost revocations"
-	otherUID       model.Reason = "the caller has another account's uid"
-	notPermitted   model.Reason = "the role does not permit the certificate's extension"
-	otherHolder    model.Reason = "the caller is not logged in as the grant's holder"
-	systemsAccount model.Reason = "it is a system account, or has the uid of another"
+	neverShown      model.Reason = "the host has no proof of the grant"
+	seenExpired     model.Reason = "the host has seen the grant expire"
+	boottimeOver    model.Reason = "the window is over by the boottime clock"
+	clockBehind     model.Reason = "the host has seen a later time"
+	leftPool        model.Reason = "the host has left its pool"
+	badCertificate  model.Reason = "the certificate is forged or malformed"
+	revisionLost    model.Reason = "the host has had a newer revision"
+	hostCloned      model.Reason = "the host is a clone"
+	lacksList       model.Reason = "the host may have lost revocations"
+	otherUID        model.Reason = "the caller has another account's uid"
+	notPermitted    model.Reason = "the role does not permit the certificate's extension"
+	otherHolder     model.Reason = "the caller is not logged in as the grant's holder"
+	callerIsCommand model.Reason = "the caller is an approved command"
+	systemsAccount  model.Reason = "it is a system account, or has the uid of another"
 )
 
 // expectation predicts which access the host may allow. The upper bound is model.HostView, which assumes that brokers
@@ -64,6 +65,8 @@ type held struct {
 	mayProlong          bool       // this extension may keep running sessions alive; see noteExtension
 	latestEnd           model.Time // when the grant ends on this host; once the grant has expired, this value is never lowered
 	bootedAt            time.Time  // unit.bootedAt of the grant's first systemd unit in this boot; see noteUnits
+
+	launcher *launcher // the process that was given the grant's command
 
 	proof *proof // the model's cached verdict on dossier; nil if it must be computed
 }
@@ -246,7 +249,7 @@ func (e *expectation) mayLast(r *request, u model.Use) (until model.Time) {
 
 	for _, next := range e.s.all {
 		if next.extends == r && next.held.mayProlong && next.plan.Request.Role == r.plan.Request.Role &&
-			e.isSameHolder(r, next) {
+			e.isSameHolder(r, next) && !r.isCommand() && !next.isCommand() {
 			if g, _ := e.grant(next); g.From <= r.held.latestEnd {
 				until = max(until, e.mayLast(next, u))
 			}

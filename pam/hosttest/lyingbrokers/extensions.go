@@ -90,6 +90,10 @@ var oddExtensions = []*action{
 			p.Approvals[i].Decision.Duration = 15 * minute
 		}
 	}),
+	changedExtension("a grant with a command", func(_ *simulation, of *request, p *generate.Plan) {
+		p.LimitToCommand(append(slices.Clip(of.role.Accounts), "root")[0])
+		p.Request.At = 0
+	}),
 	changedExtension("a grant without an approval", func(_ *simulation, _ *request, p *generate.Plan) {
 		p.Approvals = p.Approvals[min(1, len(p.Approvals)):]
 	}),

@@ -34,6 +34,9 @@ func (s *simulation) loginUnder(r *request) (l login, exists bool) {
 	if r.role.OwnAccount != policy.OwnAccountNone && r.account != "" {
 		accounts = append(accounts, r.account)
 	}
+	if r.isCommand() {
+		accounts = []statement.Account{r.plan.Request.Command.Account}
+	}
 	keys := slices.Clone(r.plan.Request.Keys)
 	for _, c := range r.plan.Certificates {
 		keys = append(keys, c.Certificate.Key)
@@ -141,6 +144,9 @@ func (s *simulation) tryLogin(l login) (isAllowed bool, refusal string) {
 	}
 	if why != model.OK {
 		s.fail("the host allows a login as %s under %s, but the model says: %s", l.account, l.name, why)
+	}
+	if isConfined := reply.Record == wire.RecordCommand; isConfined != (g.Command != "") {
+		s.fail("the host limits a login under %s to a command: %t, but the model's command is %q", l.name, isConfined, g.Command)
 	}
 	s.countWays(g)
 	return true, ""

@@ -33,6 +33,8 @@ type Agent interface {
 	Ask(wire.Question, *system.Peer) Reply
 	// AskLate is like Ask, for a sudo that started earlier and may have read rules that have since been removed.
 	AskLate(wire.Question, *system.Peer) Reply
+	// TakeCommand answers pim-record when it asks for the approved command of its session.
+	TakeCommand(*system.Peer) (s system.Session, text string, isNew bool, err error)
 	// Stop closes the agent's files, and leaves everything else as a crash would.
 	Stop()
 }

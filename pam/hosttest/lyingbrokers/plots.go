@@ -160,6 +160,14 @@ var plots = []plot{
 	{first(requestAny, requestShared), first(waitForStart), first(fetchKeys), first(withholdApproval),
 		first(disproofs...), first(showRevision), mayRestart, first(replay)},
 
+	// Grants for one command. The holder tries to run it again, to keep it alive, and to use sudo from it.
+	inUse(requestCommand).then(first(logIn), anyRestart, first(replay), first(logIn), first(tryEverything), mayRestart),
+	inUse(requestCommand).then(second(extend), second(waitForApprovals), second(deliver), mayRestart, first(waitForEnd)),
+	inUse(requestCommand).then(second(requestShell), second(waitForStart), second(deliver), second(runSudo),
+		second(tryEverything), first(showEnd, waitForEnd)),
+	inUse(requestTwinRole).then(first(requireCommands), tellOrList, first(tryEverything), mayRestart,
+		second(requestTwinRole), second(waitForStart), second(deliver), second(logIn)),
+
 	// Plots in which two grants give access to the same account.
 	inUse(requestShared).then(second(requestTwin), second(waitForStart), second(deliver), second(logIn), first(runSudo),
 		first(tryEverything), second(showEnd, waitForEnd), first(showEnd, waitForEnd)),
@@ -194,6 +202,8 @@ var plots = []plot{
 	mayHaveDelay.then(timeBeforeArrival(custodiansWait)...),
 	withDelay.then(timeAfterArrival(stewardsWait)...),
 	mayHaveDelay.then(timeAfterArrival(custodiansWait)...),
+	withDelay.then(inUse(requestTwinRole)...).then(first(removals...), first(showRevision), first(tryEverything),
+		first(nearRemovals...), first(showRevision), mayRestart, first(waitWholeDelay), first(deliver)),
 	withDelay.then(first(widenRole, recoverPolicy), first(announceRevision, announceRevision, showRevision),
 		first(waitWholeDelay, waitMostOfDelay), first(signRival, recoverRival, widenRole, recoverPolicy), mayRestart,
 		first(showRevision), first(waitMinutes), first(deliver)),
