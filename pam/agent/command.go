@@ -39,6 +39,9 @@ func (a *Agent) TakeCommand(p *system.Peer) (s system.Session, text string, isNe
 	a.takingCommand.Lock()
 	defer a.takingCommand.Unlock()
 	s, g, launcher, err := a.commandSessionOf(p)
+	if err == nil {
+		_, err = a.ledger.Proved(g.Stem) // a revoked grant's sessions last until the loop has run
+	}
 	if err != nil {
 		return s, "", false, err
 	}

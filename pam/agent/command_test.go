@@ -131,7 +131,7 @@ func TestACommandDoesNotStartAfterItsGrantHasEnded(t *testing.T) {
 	revoked := h.shell("postgres", d)
 	expired := h.shell("postgres", h.grantCommand("db-admin"))
 	h.revoke(d)
-	h.wantNoCommand(revoked, "")
+	h.wantNoCommand(revoked, "has ended")
 	h.m.Clock.Pass(601 * time.Second)
 	h.wantNoCommand(expired, "")
 }
