@@ -1,9 +1,13 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"log"
+	"net"
 	"os"
+	"strings"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -24,7 +28,7 @@ func ExampleJoin() {
 	}
 }
 
-// From then on it asks for a role, waits until somebody approves, and has a certificate for ssh.
+// From then on it requests a role, waits until somebody approves, logs in, and returns the grant.
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
@@ -66,12 +70,56 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	_ = ssh.PublicKeys(login) // one of the Auth methods of an ssh.ClientConfig
+	hosts, err := c.Hosts(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := runOn(hosts["db1"], login, "id"); err != nil {
+		log.Print(err) // the grant is still returned
+	}
 
 	end := statement.End{How: statement.Return, Grant: string(granted.GrantID())}
 	if _, err := c.End(ctx, end); err != nil {
 		log.Fatal(err)
 	}
+}
+
+// runOn runs a command as postgres. It accepts only the SSH host keys that the host signed.
+func runOn(host client.Host, login ssh.Signer, command string) error {
+	config := &ssh.ClientConfig{User: "postgres", Auth: []ssh.AuthMethod{ssh.PublicKeys(login)}, Timeout: time.Minute}
+	config.HostKeyCallback = func(_ string, _ net.Addr, offered ssh.PublicKey) error {
+		for _, key := range host.Keys {
+			if bytes.Equal(key.Public().Marshal(), offered.Marshal()) {
+				return nil
+			}
+		}
+		return errors.New("unknown host key")
+	}
+
+	for _, key := range host.Keys {
+		config.HostKeyAlgorithms = append(config.HostKeyAlgorithms, strings.Replace(key.Type(), "ssh-rsa", "rsa-sha2-512", 1))
+	}
+
+	address := string(host.Token.Name)
+	if len(host.Token.Addresses) > 0 {
+		address = host.Token.Addresses[0]
+	}
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		address = net.JoinHostPort(address, "22")
+	}
+	connection, err := ssh.Dial("tcp", address, config)
+	if err != nil {
+		return err
+	}
+	defer connection.Close()
+
+	session, err := connection.NewSession()
+	if err != nil {
+		return err
+	}
+	session.Stdout = os.Stdout
+	session.Stderr = os.Stderr
+	return session.Run(command)
 }
 
 // readFiles reads the job's own key and the file of policies.

@@ -53,11 +53,11 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 	}
 }
 
-// Changes signals when something that concerns the user may have changed. The broker's event stream is not trusted: it
-// only prompts the caller to fetch and verify again.
+// Changes signals when one of the user's own requests or grants may have changed. The broker's event stream is not
+// trusted: it only prompts the caller to fetch and verify again.
 type Changes struct {
-	// Others makes Next also return for other users' activity. Brokers do not send those events, but they do reveal
-	// that the audit log has grown.
+	// Others makes Next also return for other users' activity. Set it to learn of requests that the user can approve.
+	// Brokers do not send those events, but they do reveal that the audit log has grown.
 	Others bool
 
 	client    *Client

@@ -32,10 +32,12 @@ var guides = []string{
 	"quickstart.md", "use/request-access.md", "use/approve.md", "use/troubleshooting.md",
 	"deploy/production.md", "deploy/break-glass.md", "deploy/bastion.md", "deploy/protect-admins.md",
 	"operate/runbooks.md", "operate/backup.md", "operate/troubleshooting.md", "audit/audit-log.md", manualSetup,
-	"operate/start-afresh.md", smallTeam,
+	"operate/start-afresh.md", smallTeam, scriptsGuide,
 }
 
 const smallTeam = "deploy/small-team.md"
+
+const scriptsGuide = "integrate/scripts.md"
 
 // manualSetup is not in the manual. It has the commands with which earlier releases were set up.
 const manualSetup = "../lab/testdata/manual-setup.md"

@@ -1,0 +1,87 @@
+//go:build lab && (medium || slow)
+
+package lab
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/test/wait"
+)
+
+// TestScriptsGuide follows integrate/scripts.md. The program robot gets mallory's account on desk, with a new key and no settings.
+func TestScriptsGuide(t *testing.T) {
+	parallel(t)
+	r := newGuideReader(t, labtest.Up(t, "--brokers", "1", "--hosts", "1", "--unrecorded"))
+	wait.Within(t, "db1 to say which policies it reads", timeout, func() bool {
+		return strings.Contains(r.pim(t, "dave", "host", "list").Out, "ready")
+	})
+	r.As(t, "mallory", "sh", "-ec", `ssh-add -D; rm -rf .ssh/* .config/pim-ssh .local/state/pim-ssh "$XDG_RUNTIME_DIR/pim-ssh"
+		ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519`).Want(t, 0)
+	r.instead = strings.NewReplacer("robot$", "mallory$")
+	roles := readGuide(t, scriptsGuide).policy
+	r.edit = func(policy string) string { return strings.Replace(policy, "\nroles:\n", "\n"+roles, 1) }
+
+	r.followGuide(t, scriptsGuide, guideChecks{
+		"Run a command": func(t *testing.T, follow func()) {
+			follow()
+			r.pim(t, "mallory", "request", "robot-db@db1", "--why", "a shell", "--no-wait").Refused(t)
+		},
+		"Sync the policy every night": func(t *testing.T, follow func()) {
+			r.Put(t, "desk", "/home/dave/update-users", 0o755,
+				[]byte("#!/bin/sh\npim-ssh policy person add erin --group approvers --policy \"$1\"\n"))
+			follow()
+			if erin := r.pim(t, "dave", "user", "show", "erin").Want(t, 0).Out; !strings.Contains(erin, "approvers") {
+				t.Errorf("the job's edit is not in force:\n%s", erin)
+			}
+		},
+		"Follow the audit log": func(t *testing.T, follow func()) {
+			follow()
+			r.As(t, "frank", "grep", "-q", "df -h /", "events.jsonl").Want(t, 0)
+		},
+		"Use the Go client": func(t *testing.T, _ func()) { r.runClientExamples(t) },
+	})
+}
+
+// runClientExamples runs the examples of broker/client with erin's name and key.
+func (r *guideReader) runClientExamples(t *testing.T) {
+	r.Put(t, "desk", "/srv/examples", 0o755, buildClientExamples(t,
+		strings.NewReplacer(`"nightly"`, `"erin"`, "/var/lib/nightly", "nightly", "/etc/nightly/id_", ".ssh/id_", "/etc/nightly/", "")))
+	r.give(t, "erin$", "chain", read(t, filepath.Join(r.home(t, "dave$"), "chain")))
+	program := r.Begin(t, "erin", "/srv/examples")
+
+	var id string
+	wait.Within(t, "the example's request", timeout, func() bool {
+		id = regexp.MustCompile(`r-[a-z2-7]{26}`).FindString(r.pim(t, "bob", "inbox", "--json").Out)
+		return id != "" || program.Ended()
+	})
+	if id != "" {
+		r.approve(t, id, "bob")
+	}
+	if got := program.Wait(t, 2*time.Minute).Want(t, 0); !strings.Contains(got.Out, "(postgres)") {
+		t.Errorf("the example did not log in:\n%s", got.Out)
+	}
+}
+
+// buildClientExamples returns a program that runs the examples in the order of their file.
+func buildClientExamples(t *testing.T, names *strings.Replacer) []byte {
+	source := names.Replace(string(read(t, filepath.Join(top, "broker/client/example_test.go"))))
+	source = strings.Replace(source, "package client_test", "package main", 1) + "\nfunc main() { ExampleJoin(); Example() }\n"
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "examples"), filepath.Join(dir, "main.go"))
+	build.Dir = top
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	return read(t, filepath.Join(dir, "examples"))
+}
