@@ -142,3 +142,17 @@ func DidYouMean(typed string, words []string) string {
 	}
 	return ""
 }
+
+// EmptyFlags returns the names of the flags that were given an empty value, as happens with an unset shell variable.
+func EmptyFlags(cmd *cobra.Command) (names []string) {
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		isEmpty := flag.Value.Type() == "string" && flag.Value.String() == ""
+		if list, isList := flag.Value.(pflag.SliceValue); isList {
+			isEmpty = len(list.GetSlice()) == 0 || slices.Contains(list.GetSlice(), "")
+		}
+		if isEmpty {
+			names = append(names, flag.Name)
+		}
+	})
+	return names
+}
