@@ -65,9 +65,12 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 			if slices.ContainsFunc(args, func(name string) bool { return strings.Contains(name, "=") }) {
 				return cli.Usage(addExample, "a label needs --label before it")
 			}
-			for _, name := range args {
+			for i, name := range args {
 				flags.name = name
 				if err := addHost(cmd.Context(), env, flags.tokenFlags, flags.pool.Yes); err != nil {
+					if rest := args[i+1:]; len(rest) > 0 {
+						env.Term.Warn("stopped at %s, so these hosts were not added: %s", name, cli.List(rest))
+					}
 					return err
 				}
 			}
