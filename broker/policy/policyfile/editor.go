@@ -195,8 +195,8 @@ func (e *Editor) linesWithComments(item span) span {
 }
 
 // add writes an item after the last one of a list or mapping.
-func (e *Editor) add(to ast.Node, item string) {
-	e.change(to, func(ast.Node) bool { return false }, item)
+func (e *Editor) add(to ast.Node, items ...string) {
+	e.change(to, func(ast.Node) bool { return false }, items...)
 }
 
 // change removes the matching items of a list or mapping, and adds others at its end, in the same style. An item that

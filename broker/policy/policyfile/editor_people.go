@@ -43,9 +43,15 @@ func (e *Editor) SetSubject(person statement.Person, issuer statement.IssuerName
 	}
 }
 
-// AddKey adds a key to a listed user.
-func (e *Editor) AddKey(person statement.Person, key PublicKey) {
-	e.add(e.find("people", string(person), "keys"), Word(strings.TrimSpace(string(key.Key)+" "+key.Comment)))
+// AddKey adds keys to a user, with their comments. Pass all of them at once, because each call parses the file again.
+func (e *Editor) AddKey(person statement.Person, keys ...PublicKey) {
+	var items []string
+	for _, key := range keys {
+		items = append(items, Word(strings.TrimSpace(string(key.Key)+" "+key.Comment)))
+	}
+	if len(items) > 0 {
+		e.add(e.find("people", string(person), "keys"), items...)
+	}
 }
 
 // RemoveKey removes one of a user's keys.

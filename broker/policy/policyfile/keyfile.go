@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -26,22 +27,28 @@ type PublicKey struct {
 	Comment string
 }
 
-// ReadKeys reads a file of public keys: OpenSSH lines, one key in SSH2 format, or one key in PEM format. It calls skip
-// for each line that a policy cannot use. If no line is usable, it returns an error instead.
+// ReadKeys reads a file of public keys in OpenSSH, SSH2 or PEM format. It calls skip for each line
+// that a policy cannot use. If no line is usable, it returns an error instead.
 func ReadKeys(data []byte, skip func(error)) ([]PublicKey, error) {
 	text := string(text.Decode(data))
 	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "PuTTY-User-Key-File") {
 		return nil, errors.New("this is a private key and must stay secret: use its public key instead")
 	}
-	if public, err := otherFormat(text); err != nil {
+	converted, err := otherFormats(text)
+	if err != nil {
 		return nil, err
-	} else if public != nil {
-		text = string(ssh.MarshalAuthorizedKey(public))
+	}
+	lines := strings.Split(strings.ReplaceAll(text, "\r", "\n"), "\n")
+	if len(converted) > 0 { // keep only the OpenSSH lines between the blocks
+		lines = append(converted, slices.DeleteFunc(lines, func(line string) bool {
+			_, err := parseKey(line)
+			return err != nil
+		})...)
 	}
 
 	var keys []PublicKey
 	var unusable []error
-	for i, line := range strings.Split(strings.ReplaceAll(text, "\r", "\n"), "\n") {
+	for i, line := range lines {
 		line = strings.Join(strings.Fields(line), " ")
 		if line == "" || line[0] == '#' {
 			continue
@@ -68,26 +75,33 @@ func commentOf(line string) string {
 	return strings.Join(strings.FieldsFunc(strings.Join(strings.Fields(line)[2:], " "), unprintable), " ")
 }
 
-// otherFormat returns the key of a text in SSH2 or PEM format, and nil for any other text.
-func otherFormat(text string) (ssh.PublicKey, error) {
-	if found := ssh2Key().FindStringSubmatch(text); found != nil {
+// otherFormats returns the keys in SSH2 or PEM format that a text contains, as OpenSSH lines.
+func otherFormats(text string) (lines []string, _ error) {
+	for _, found := range ssh2Key().FindAllStringSubmatch(text, -1) {
 		blob, err := base64.StdEncoding.DecodeString(found[1])
 		if err != nil {
-			return nil, errors.New("this key in SSH2 format is damaged")
+			return nil, errors.New("a key in SSH2 format is damaged")
 		}
-		return ssh.ParsePublicKey(blob)
+		key, err := ssh.ParsePublicKey(blob)
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, string(ssh.MarshalAuthorizedKey(key)))
 	}
 
-	block, _ := pem.Decode([]byte(text))
-	if block == nil {
-		return nil, nil
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		public, err := x509.ParsePKIXPublicKey(block.Bytes)
+		if err != nil {
+			public, err = x509.ParsePKCS1PublicKey(block.Bytes)
+		}
+		if err != nil {
+			return nil, errors.New("this PEM file has a block that is not a public key")
+		}
+		key, err := ssh.NewPublicKey(public)
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, string(ssh.MarshalAuthorizedKey(key)))
 	}
-	public, err := x509.ParsePKIXPublicKey(block.Bytes)
-	if err != nil {
-		public, err = x509.ParsePKCS1PublicKey(block.Bytes)
-	}
-	if err != nil {
-		return nil, errors.New("this PEM file has no public key")
-	}
-	return ssh.NewPublicKey(public)
+	return lines, nil
 }

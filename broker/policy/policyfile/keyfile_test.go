@@ -42,3 +42,19 @@ func FuzzReadKeys(f *testing.F) {
 		}
 	})
 }
+
+func TestReadKeysReadsEveryPEMBlock(t *testing.T) {
+	var data []byte
+	for range 2 {
+		public, _, _ := ed25519.GenerateKey(nil)
+		der, err := x509.MarshalPKIXPublicKey(public)
+		if err != nil {
+			t.Fatal(err)
+		}
+		data = append(data, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})...)
+	}
+	keys, err := ReadKeys(data, func(err error) { t.Errorf("skipped: %v", err) })
+	if err != nil || len(keys) != 2 || keys[0] == keys[1] {
+		t.Errorf("got %v and %v, want two different keys", keys, err)
+	}
+}

@@ -283,6 +283,11 @@ func (c *personChange) removeNamed(names []string, held []statement.Key, what st
 		gone := slices.DeleteFunc(slices.Clone(held),
 			func(key statement.Key) bool { return name != "all" && !matches(key) })
 		if len(gone) == 0 {
+			// Do not report a file that cannot be read as missing, because a script takes that for "already removed".
+			_, notPasskey := policyfile.ParsePasskey(name)
+			if keys, err := cli.PublicKeys(name); len(keys) == 0 && notPasskey != nil && !strings.HasPrefix(name, "SHA256:") {
+				return err
+			}
 			return cli.Missing("one of: "+cli.List(cli.Fingerprints(held)), "%s is not a %s of %s", name, what, c.person)
 		}
 		for _, key := range gone {
@@ -298,9 +303,7 @@ func (c *personChange) addNamedKeys(arguments []string) error {
 		if err != nil {
 			return err
 		}
-		for _, key := range keys {
-			c.editor.AddKey(c.person, key)
-		}
+		c.editor.AddKey(c.person, keys...)
 	}
 	return nil
 }

@@ -54,12 +54,14 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	}
 
 	var given []statement.Key
+	var added []policyfile.PublicKey
 	for _, key := range ch.keys {
 		if !doc.ListsKey(ch.user, key.Key) && !slices.Contains(given, key.Key) {
-			e.AddKey(ch.user, key)
+			added = append(added, key)
 		}
 		given = append(given, key.Key)
 	}
+	e.AddKey(ch.user, added...)
 	if len(given) > 0 && ch.purpose == lostComputer {
 		for _, key := range doc.People[ch.user].Keys {
 			if !slices.Contains(given, key) {
