@@ -213,3 +213,26 @@ func TestAShellDoesNotExtendACommand(t *testing.T) {
 	h.extend(command, 600)
 	h.wantTimers(command, command)
 }
+
+// PAM's account phase does not see the certificate, but is the last that can tell the user why a login is refused.
+func TestACommandIsCheckedInTheAccountPhaseUnlessTheLoginMayBeAShell(t *testing.T) {
+	h := newManualHost(t, nil)
+	login := &wire.Account{Service: "sshd", User: "postgres"}
+	want := func(record string) {
+		t.Helper()
+		if answer, _ := h.ask(login, &system.Peer{}); !answer.Allow || answer.Record != record {
+			t.Errorf("got %+v, want %q", answer, record)
+		}
+	}
+	h.grantCommand("db-admin")
+	want(wire.RecordCommand)
+
+	h.SetFindings([]finding.Finding{finding.New(finding.CommandsRefused, "here", "somebody changed something", "")})
+	h.wantRefusal(login, &system.Peer{}, "cannot limit a login to one command")
+	if err := h.checkRecording(&system.Session{Account: "postgres", IsCommand: true, Record: policy.RecordOn}); !errors.Is(err, errNotConfined) {
+		t.Errorf("a recorded command: got %v", err)
+	}
+
+	h.grant("erin", "db-admin", 900)
+	want("")
+}
