@@ -39,7 +39,7 @@ func callsIn(page string) []string {
 	}
 	script := commentLine.ReplaceAllString(strings.Join(scripts, "\n"), "")
 	script = redirection.ReplaceAllString(script, " >")
-	script = strings.NewReplacer("\\\n", " ", "\n", "\n ", " -- pim-ssh ", "; pim-ssh ").Replace("\n" + script)
+	script = strings.NewReplacer("\\\n", " ", "\n", "\n ", " -- pim-ssh ", "; pim-ssh ", `"$revision"`, "7").Replace("\n" + script)
 	var calls []string
 	for _, call := range exampleCall.FindAllStringSubmatch(script, -1) {
 		calls = append(calls, strings.TrimSpace(call[1]))

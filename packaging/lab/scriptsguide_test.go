@@ -65,7 +65,7 @@ func (r *guideReader) runClientExamples(t *testing.T) {
 		r.approve(t, id, "bob")
 	}
 	if got := program.Wait(t, 2*time.Minute).Want(t, 0); !strings.Contains(got.Out, "(postgres)") {
-		t.Errorf("the example did not log in:\n%s", got.Out)
+		t.Errorf("the example did not log in:\n%s%s", got.Out, got.Err)
 	}
 }
 

@@ -67,9 +67,7 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 		if !role.Hosts.Selects(s.Host.Name, s.Host.Labels) || (account != "" && !slices.Contains(role.Accounts, account)) {
 			continue
 		}
-		if role.CommandsOnly && account != "" {
-			fitting = append(fitting, "pim-ssh run "+string(account)+"@"+string(s.Host.Name)+" -- COMMAND")
-		} else if login == "" || role.SudoFrom == login || (role.SudoFrom == "" && len(role.Sudo) > 0 &&
+		if login == "" || role.SudoFrom == login || (role.SudoFrom == "" && len(role.Sudo) > 0 &&
 			(slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) || (mayBeInDirectory && IsForDirectory(doc, role)))) {
 			fitting = append(fitting, name)
 		}
@@ -81,6 +79,9 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 	easiest := slices.MinFunc(fitting, func(x, y statement.RoleName) int {
 		return cmp.Or(effort(doc.Roles[x])-effort(doc.Roles[y]), cmp.Compare(x, y))
 	})
+	if doc.Roles[easiest].CommandsOnly && account != "" {
+		return fmt.Sprintf("pim-ssh run %s@%s -- COMMAND", account, s.Host.Name)
+	}
 	return fmt.Sprintf("pim-ssh request %s@%s", easiest, s.Host.Name)
 }
 
@@ -88,6 +89,8 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 func effort(role policy.Role) int {
 	switch {
 	case role.Emergency:
+		return 3
+	case role.CommandsOnly:
 		return 2
 	case role.Approvals.None:
 		return 0
