@@ -191,7 +191,7 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 		return false, err
 	}
 
-	if !flags.isEdit && !r.removesNewUser() {
+	if !flags.isEdit {
 		warnOfUndoing(env, r.before, r.doc)
 	}
 	j.warnOfChanges(ctx, env, *r)

@@ -77,16 +77,6 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	}
 }
 
-// removesNewUser reports whether another steward has signed this revision, and it only undoes the last one, which added a
-// user. That is what user remove makes of a mistaken user add, so it is no sign of an outdated file.
-func (r revision) removesNewUser() bool {
-	if len(r.proof.Signatures) == 0 || r.doc.Revision == 1 || usersOnlyIn(r.before.Current(), r.doc) == 0 {
-		return false
-	}
-	base, distance := nearestRevision(r.before, *r.doc)
-	return distance == 0 && base.Revision+2 == r.doc.Revision
-}
-
 // warnOfReturningKeys warns about keys that an earlier revision removed and that the new revision lists again.
 func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	for _, person := range slices.Sorted(maps.Keys(next.People)) {
