@@ -91,7 +91,7 @@ func (e *Env) Profiles() (names []string) {
 // It also matches whole quoted strings, such as reasons, so that InProfile can leave text from users unchanged.
 var commandStart = text.LazyRegexp(`"(\\.|[^"\\])*"|--why '[^']*'|` +
 	`\bpim-ssh (access|account|alerts|approve|audit|block|breakglass|cancel|cluster|` +
-	`confirm|deny|doctor|explain|extend|host|inbox|init|login|policy|request|revoke|roles|show|status|unblock|user|web|` +
+	`confirm|deny|doctor|explain|extend|host|inbox|init|login|policy|request|revoke|roles|run|show|status|unblock|user|web|` +
 	`cert|join|key|notify|renew|return|review|setup|subject|totp|whoami|withdraw)\b`)
 
 // InProfile adds --profile to the pim-ssh commands in a message. It does so even if PIM_SSH_PROFILE chose the profile,

@@ -369,7 +369,7 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 		c.Term.Info("upgrade pim-ssh for auditors and the backup job: an older one cannot back up this audit log, " +
 			"and may wrongly report it as FAILED")
 		if body.Rules == feature.CommandGrants {
-			c.Term.Info("pim-ssh run needs 0.7.0 for approvers and hosts: an older pim-ssh does not list such requests or grants")
+			c.Term.Info("single commands need 0.7.0 for approvers and hosts: an older pim-ssh does not list such requests or grants")
 		}
 	}
 	return nil
