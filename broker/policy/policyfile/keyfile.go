@@ -21,6 +21,9 @@ import (
 // ssh2Key matches a public key in the format of RFC 4716, as PuTTY saves it. It captures the base64 after the headers.
 var ssh2Key = text.LazyRegexp(`BEGIN SSH2 PUBLIC KEY -+\n(?:.*:(?:.*\\\n)*.*\n)*([^-]*)-+ END`)
 
+// openSSHKey matches a line that has a key in OpenSSH format, whether or not a policy can use it.
+var openSSHKey = text.LazyRegexp(`\S\s+AAAA\S{40}`)
+
 // PublicKey is a key with its comment, which helps users tell their keys apart.
 type PublicKey struct {
 	Key     statement.Key
@@ -40,10 +43,7 @@ func ReadKeys(data []byte, skip func(error)) ([]PublicKey, error) {
 	}
 	lines := strings.Split(strings.ReplaceAll(text, "\r", "\n"), "\n")
 	if len(converted) > 0 { // keep only the OpenSSH lines between the blocks
-		lines = append(converted, slices.DeleteFunc(lines, func(line string) bool {
-			_, err := parseKey(line)
-			return err != nil
-		})...)
+		lines = append(converted, slices.DeleteFunc(lines, func(line string) bool { return !openSSHKey().MatchString(line) })...)
 	}
 
 	var keys []PublicKey
@@ -94,8 +94,11 @@ func otherFormats(text string) (lines []string, _ error) {
 		if err != nil {
 			public, err = x509.ParsePKCS1PublicKey(block.Bytes)
 		}
+		if err != nil && len(lines) > 0 { // such as the key's certificate
+			continue
+		}
 		if err != nil {
-			return nil, errors.New("this PEM file has a block that is not a public key")
+			return nil, errors.New("this PEM file does not start with a public key")
 		}
 		key, err := ssh.NewPublicKey(public)
 		if err != nil {

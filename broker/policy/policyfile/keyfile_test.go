@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
+	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -56,5 +57,18 @@ func TestReadKeysReadsEveryPEMBlock(t *testing.T) {
 	keys, err := ReadKeys(data, func(err error) { t.Errorf("skipped: %v", err) })
 	if err != nil || len(keys) != 2 || keys[0] == keys[1] {
 		t.Errorf("got %v and %v, want two different keys", keys, err)
+	}
+}
+
+func TestReadKeysReportsAnUnusableKeyBesideAPEMBlock(t *testing.T) {
+	public, _, _ := ed25519.GenerateKey(nil)
+	der, _ := x509.MarshalPKIXPublicKey(public)
+	key, _ := ssh.NewPublicKey(public)
+	data := slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}),
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("ignored")}),
+		[]byte(`from="10.0.0.1" `), ssh.MarshalAuthorizedKey(key))
+	skipped := 0
+	if keys, err := ReadKeys(data, func(error) { skipped++ }); err != nil || len(keys) != 1 || skipped != 1 {
+		t.Errorf("got %v, %d skipped lines and %v; want one key and one skipped line", keys, skipped, err)
 	}
 }
