@@ -101,7 +101,7 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 	if err := saveExport(c.Env, out, text.Bytes(), replace); err != nil || c.JSON() {
 		return err
 	}
-	lastMatch{Policy: c.Chain().Until(number).Ref()}.save(c.Env, out)
+	lastMatch{Policy: c.Chain().Ref()}.save(c.Env, out) // so an older revision counts as an edit
 	c.Term.Value(fmt.Sprint(number))
 	return nil
 }
