@@ -226,7 +226,7 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 // releaseBefore070 matches the versions of pim-hostd that cannot verify a request for a command.
 var releaseBefore070 = regexp.MustCompile(`^0\.[1-6]\.`)
 
-// checkRunsCommands spares the approvers a command that the host has reported it would refuse.
+// checkRunsCommands refuses a command before approvers see it, if the host has reported that it cannot run one.
 func checkRunsCommands(r statement.Request, name statement.HostName, reported *broker.Readiness) error {
 	switch {
 	case !r.IsCommand() || reported == nil:

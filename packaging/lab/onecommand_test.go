@@ -187,6 +187,7 @@ func (s commandLab) exitCodes(t *testing.T) {
 	s.awaitOutput(t, `"exit":3`, "frank", "audit", "list", "--json")
 
 	wantPrinted(t, s.run(t, "kill -KILL $PPID").Want(t, 255), "may have run")
+	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Want(t, 0)
 	wantPrinted(t, s.run(t, counted("refused"), "--json").Want(t, 125), "no JSON")
 	s.As(t, "alice", runLine("quick", "root", counted("refused"))...).Want(t, 125)
 	s.As(t, "mallory", runLine("quick", "postgres", counted("refused"))...).Want(t, 125)
@@ -195,7 +196,7 @@ func (s commandLab) exitCodes(t *testing.T) {
 }
 
 func (s commandLab) nothingElse(t *testing.T) {
-	grant := s.hold(t, counted("held")+`; tty; echo "input: $(cat)"; echo "variable: $LC_SENT"`)
+	grant := s.hold(t, counted("held")+`; tty; echo "input: $(cat)"; echo "variable: $LC_SENT"; find /tmp/ssh-* -type s -user postgres 2>/dev/null; true`)
 
 	// Neither plain ssh nor the ssh-agent has the certificate.
 	s.ssh(t, "alice", "postgres@db1", counted("other")).Want(t, 255)
@@ -218,7 +219,7 @@ func (s commandLab) nothingElse(t *testing.T) {
 	}
 	s.wantRuns(t, "held", 0)
 
-	got := s.desk(t, `printf 'start\nsecret\n' | LC_SENT=1 ssh -o SendEnv=LC_SENT`+ownSSH+"postgres@db1 '"+counted("other")+"'")
+	got := s.desk(t, `printf 'start\nsecret\n' | LC_SENT=1 ssh -o ForwardAgent="${SSH_AUTH_SOCK:?}" -o SendEnv=LC_SENT`+ownSSH+"postgres@db1 '"+counted("other")+"'")
 	if want := statement.CommandReady + "not a tty\ninput: \nvariable: \n"; got.Want(t, 0).Out != want {
 		t.Errorf("output %q, want %q", got.Out, want)
 	}
@@ -341,6 +342,7 @@ func (s commandLab) killedRun(t *testing.T) {
 	s.awaitRunning(t, "db1", "sleep 7802")
 	kill()
 	wantPrinted(t, s.As(t, "alice", line...).Want(t, 255), "runs only once")
+	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Want(t, 0) // the second call has left the command running
 	s.awaitGone(t, "sleep 7802")
 	s.wantRuns(t, "killed", 1)
 
@@ -351,7 +353,10 @@ func (s commandLab) killedRun(t *testing.T) {
 	kill()
 	s.host(t, "touch ~postgres/.pam_environment")
 	t.Cleanup(func() { s.host(t, "rm ~postgres/.pam_environment") })
-	wantPrinted(t, s.As(t, "alice", line...).Want(t, 255), "may have run")
+	for range 2 {
+		wantPrinted(t, s.As(t, "alice", line...).Want(t, 255), "may have run")
+	}
+	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Want(t, 0)
 	s.wantNothingLeft(t)
 }
 
@@ -360,7 +365,7 @@ func (s commandLab) identicalRuns(t *testing.T) {
 	first := s.begin(t, runLine("quick", "postgres", text)...)
 	first.Expect(t, "started", timeout)
 	second := s.begin(t, runLine("quick", "postgres", text)...)
-	second.Expect(t, "waiting for another pim-ssh run", timeout)
+	second.Expect(t, "waiting for another run", timeout)
 	s.run(t, text, "--no-wait").Want(t, 125)
 
 	s.host(t, "touch /tmp/continue")

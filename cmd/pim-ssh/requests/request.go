@@ -225,7 +225,7 @@ func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Reque
 		return resume(ctx, c, *same, flags)
 	}
 	if !flags.cleansUp && flags.filed == nil {
-		if same := findTimedOut(ctx, c, body); same != nil {
+		if same := findTimedOut(ctx, c, func(r client.Request) bool { return requestsTheSame(r.Request, body) }); same != nil {
 			return resume(ctx, c, *same, flags)
 		}
 	}

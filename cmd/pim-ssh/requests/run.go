@@ -104,11 +104,26 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 	err = run.awaitAndRun(ctx)
 	if late, is := errors.AsType[*cli.TimedOut](err); is {
 		late.Hint = "to keep waiting, repeat this command; to give up: pim-ssh cancel " + cli.ShortID(run.filed.ID())
-	} else if broker.KindOf(err) != broker.Unavailable {
+		rememberTimeout(c, run.filed)
+		return err
+	}
+	switch {
+	case run.mayHaveRun && ctx.Err() == nil:
+		// Keep the grant. Returning it would end a command that is still running, and let a retry run it again.
+		if !errors.Is(err, cli.ErrNo) {
+			c.Term.Warn("%s", err)
+		}
+		c.Term.Warn("the command may have run, or may still be running; to find out: pim-ssh show %s\n"+
+			"  to end it, or before you run it again: pim-ssh cancel %[1]s", currentID(run.filed))
+		return commandFailed(statement.ExitUnknown)
+	case broker.KindOf(err) != broker.Unavailable:
 		run.end(ctx)
 	}
 	return err
 }
+
+// commandFailed sets the exit code and prints nothing. As with ssh, only the command explains its failure.
+func commandFailed(code int) error { return errors.Join(cli.ErrNo, &cli.CommandFailed{Code: code}) }
 
 // commandRun is one call of pim-ssh run.
 type commandRun struct {
@@ -119,6 +134,8 @@ type commandRun struct {
 	timeout time.Duration
 	filed   client.Request
 	private crypto.Signer // the key that the request names; nil if an earlier call made the request
+	// mayHaveRun is true while it is unknown whether the command has started, in this call or in another one.
+	mayHaveRun bool
 }
 
 // lock makes identical calls on this computer take turns. Otherwise one would resume the other's request, and end its
@@ -132,7 +149,7 @@ func (r *commandRun) lock(ctx context.Context) (unlock func(), err error) {
 	locked := make(chan func(), 1)
 	go func() { locked <- lockFile(filepath.Join(dir, "run-"+name.String()[:16]+".lock")) }()
 
-	const other = "another pim-ssh run of the same command"
+	const other = "another run of the same command"
 	waiting, cancel := context.WithTimeoutCause(ctx, r.timeout, &cli.TimedOut{For: other})
 	defer cancel()
 	slow := time.After(time.Second)
@@ -144,7 +161,7 @@ func (r *commandRun) lock(ctx context.Context) (unlock func(), err error) {
 			return nil, context.Cause(waiting)
 		case <-slow:
 			if r.flags.noWait {
-				return nil, cli.Denied("repeat this command later", "%s has not ended", other)
+				return nil, &cli.TimedOut{For: other, Hint: "repeat this command later"}
 			}
 			r.c.Term.Info("waiting for %s", other)
 		}
@@ -170,10 +187,20 @@ func lockFile(path string) (unlock func()) {
 	}
 }
 
-// request finds the user's open request for the same command, or makes one.
+// request finds the user's request for the same command, if it is open or its denial is still to be reported. Otherwise
+// it makes one.
 func (r *commandRun) request(ctx context.Context, role statement.RoleName) error {
 	c := r.c
 	hosts := []statement.HostName{r.target.Host.Token.Name}
+	isSame := func(other client.Request) bool {
+		return other.Command == r.command && slices.Equal(other.Hosts, hosts) && cmp.Or(role, other.Role) == other.Role &&
+			(other.Invalid == nil || other.State(c.Clock()) == api.Denied)
+	}
+	if same := findTimedOut(ctx, c, isSame); same != nil {
+		c.Term.Info("resuming %s", currentID(*same))
+		r.filed = *same
+		return nil
+	}
 	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 	if err != nil {
 		return err
@@ -183,10 +210,10 @@ func (r *commandRun) request(ctx context.Context, role statement.RoleName) error
 			continue
 		}
 		same, err := c.VerifyView(view)
-		if err == nil && same.Command == r.command && slices.Equal(same.Hosts, hosts) && cmp.Or(role, same.Role) == same.Role &&
-			c.Owns(same) && c.CanCertify(same) && requestview.IsOpen(same, c.Clock()) && same.Invalid == nil {
+		if err == nil && isSame(same) && c.Owns(same) && c.CanCertify(same) && requestview.IsOpen(same, c.Clock()) {
 			c.Term.Info("resuming %s", currentID(same))
 			r.filed = same
+			r.mayHaveRun = same.Grant != nil // its call was killed, or runs on another computer
 			return nil
 		}
 	}
@@ -264,18 +291,21 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 		return err
 	}
 
+	forgetTimeout(c, string(granted.ID()))
 	code, err := ssh.RunCommand(ctx, c, r.target, granted.GrantID(), r.private, certificate)
-	if err != nil || code == 0 {
+	if err != nil {
 		return err
 	}
-	if code == statement.ExitUnknown {
-		c.Term.Warn("the command may have run; to find out: pim-ssh show %s", currentID(granted))
+	r.mayHaveRun = code == statement.ExitUnknown
+	if code == 0 {
+		return nil
 	}
-	return errors.Join(cli.ErrNo, &cli.CommandFailed{Code: code}) // as with ssh, only the command explains its failure
+	return commandFailed(code)
 }
 
 // end withdraws the request or returns the grant, also after Ctrl-C.
 func (r *commandRun) end(ctx context.Context) {
+	forgetTimeout(r.c, string(r.filed.ID()))
 	if err := login.Cancel(ctx, r.c, r.filed.Dossier.Stem(), r.filed.Grant == nil, "pim-ssh run has ended"); err != nil {
 		r.c.Term.Warn("%s is still open: %s; try: pim-ssh cancel %[1]s", currentID(r.filed), err)
 	}

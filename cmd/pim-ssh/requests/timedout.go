@@ -8,7 +8,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
@@ -22,13 +21,13 @@ func timedOutDir(c *cli.Connection) string {
 
 // findTimedOut returns an identical request whose wait timed out, and whose outcome the user has not been told. That
 // lasts while its grant is open or, after a denial, until the request would have expired.
-func findTimedOut(ctx context.Context, c *cli.Connection, body statement.Request) *client.Request {
+func findTimedOut(ctx context.Context, c *cli.Connection, isSame func(client.Request) bool) *client.Request {
 	files, _ := os.ReadDir(timedOutDir(c)) // usually, it does not exist
 	for _, file := range files {
 		r, err := c.Find(ctx, file.Name())
 		now := c.Clock()
 		isCurrent := err == nil && (requestview.IsOpen(r, now) || (r.State(now) == api.Denied && now <= r.Expires))
-		if isCurrent && c.Owns(r) && c.CanCertify(r) && requestsTheSame(r.Request, body) {
+		if isCurrent && c.Owns(r) && c.CanCertify(r) && isSame(r) {
 			return &r
 		}
 		if !isCurrent && broker.KindOf(err) != broker.Unavailable {

@@ -48,7 +48,7 @@ func FindTarget(ctx context.Context, c *cli.Connection, login string) (t Target,
 }
 
 // RunCommand logs in with a command's grant, and passes on the command's output. It returns the exit status as
-// pim-record gives it. An error means that the command did not run.
+// pim-record gives it. An error means that this call did not start the command.
 //
 // The key is kept in a directory of its own, so that plain ssh and the ssh-agent never see it.
 func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.GrantID, private crypto.Signer,
@@ -58,7 +58,7 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.G
 		return 0, err
 	}
 	dir := filepath.Join(runtime, "run-"+string(grant))
-	wasKilled := os.IsExist(os.Mkdir(dir, 0o700)) // other errors show when the key is written
+	_ = os.Mkdir(dir, 0o700) // an error shows when the key is written
 	defer os.RemoveAll(dir)
 
 	block, err := ssh.MarshalPrivateKey(private, "")
@@ -82,9 +82,6 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.G
 	cmd.Stderr = c.Stderr
 	cmd.WaitDelay = time.Second
 	code, err := startWhenReady(cmd, c.Stdout)
-	if err != nil && wasKilled { // an earlier call may have started the command
-		return statement.ExitUnknown, nil
-	}
 	return code, cli.WithHint(err, "pim-ssh show "+cli.ShortID(grant))
 }
 
