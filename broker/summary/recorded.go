@@ -58,7 +58,8 @@ func (r *recorded) add(host statement.HostName, report statement.Report) {
 	r.anchors[recording] = *report.Anchor
 }
 
-// UnknownCommands says how many logins in a grant's reports have no complete recording. It returns "" if all have one.
+// UnknownCommands says how many logins in a grant's reports have neither a complete recording nor an approved command.
+// It returns "" if there are none.
 func UnknownCommands(reports []statement.Report) string {
 	unknown := 0
 	awaited := map[onHost]bool{}
@@ -67,7 +68,7 @@ func UnknownCommands(reports []statement.Report) string {
 		if r.What == statement.SessionOpened && r.Service == "sshd" {
 			awaited[session] = true
 			unknown++
-		} else if a := r.Anchor; awaited[session] && a != nil && a.Last && a.Pieces > 0 && a.Gaps == 0 {
+		} else if a := r.Anchor; awaited[session] && (IsApprovedRun(r) || (a != nil && a.Last && a.Pieces > 0 && a.Gaps == 0)) {
 			delete(awaited, session)
 			unknown--
 		}

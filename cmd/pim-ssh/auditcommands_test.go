@@ -87,7 +87,8 @@ func (g closedGrant) wantInAudit(t *testing.T, command string, texts ...string) 
 	t.Helper()
 	out, stderr, code := g.frank.run(strings.Fields("audit " + command)...)
 	lacks := func(text string) bool { return !strings.Contains(strings.Join(strings.Fields(out), " "), text) }
-	if code != 0 || slices.ContainsFunc(texts, lacks) || !lacks("sudo ran") || !lacks("sudo run") || !lacks("sudo:") {
+	if code != 0 || slices.ContainsFunc(texts, lacks) || !lacks("sudo ran") || !lacks("sudo run") || !lacks("sudo:") ||
+		(strings.Contains(out, "exit status") && strings.Contains(stderr, "are unknown")) {
 		t.Errorf("audit %s: exit %d; want %q\n%s%s", command, code, texts, out, stderr)
 	}
 	return out

@@ -184,6 +184,9 @@ func (s commandLab) exitCodes(t *testing.T) {
 		}
 	}
 
+	if got := s.desk(t, "{ pim-ssh run postgres@db1 --role quick --why test -- yes; echo $? >&2; } | head -1"); !strings.HasSuffix(got.Err, "141\n") {
+		t.Errorf("with a closed pipe, run printed %q; want exit code 141", got.Err)
+	}
 	s.awaitOutput(t, `"exit":3`, "frank", "audit", "list", "--json")
 
 	wantPrinted(t, s.run(t, "kill -KILL $PPID").Want(t, 255), "may have run")

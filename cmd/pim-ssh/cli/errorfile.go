@@ -49,10 +49,10 @@ func newErrorJSON(err error) errorJSON {
 	out := errorJSON{Message: err.Error(), Hint: hintOf(err)}
 	var late *TimedOut
 	switch code := ExitCode(err); {
+	case errors.As(err, new(*Interrupted)):
+		out.Kind = "interrupted"
 	case errors.As(err, new(*CommandFailed)):
 		out.Kind = "command"
-	case code == exitInterrupted:
-		out.Kind = "interrupted"
 	case code == exitUsage:
 		out.Kind = "usage"
 	case errors.As(err, &late):

@@ -83,8 +83,8 @@ func (e *TimedOut) Error() string {
 // exec" condition.
 var ErrNo = errors.New("no")
 
-// ErrProviderDown is wrapped in errors about an unavailable identity provider or mobile approval server, to distinguish
-// them from a broker outage.
+// ErrProviderDown is wrapped in errors about an unavailable identity provider, mobile approval server or host, to
+// distinguish them from a broker outage.
 var ErrProviderDown = errors.New("is down or cannot be reached")
 
 // ErrInterrupted is the cancellation cause of a command's context after Ctrl-C.
@@ -98,12 +98,12 @@ func (e *Interrupted) Unwrap() error { return e.While }
 
 // CommandFailed passes on the exit code of a command that pim-ssh ran for the user.
 type CommandFailed struct {
-	Name string
+	Name string // if it is empty, nothing is printed, because the command explains its own failure
 	Code int
 }
 
 func (e *CommandFailed) Error() string {
-	return fmt.Sprintf("%s failed with exit code %d", e.Name, e.Code)
+	return fmt.Sprintf("%s failed with exit code %d", cmp.Or(e.Name, "the command"), e.Code)
 }
 
 // ExitCode returns the program's exit code for err.
@@ -143,7 +143,7 @@ func Cause(err error) error {
 
 // ShowError prints what went wrong and what to type next.
 func (e *Env) ShowError(err error) {
-	if err == nil || errors.Is(err, ErrNo) {
+	if failed, is := errors.AsType[*CommandFailed](err); err == nil || errors.Is(err, ErrNo) || (is && failed.Name == "") {
 		return
 	}
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/lockedfile"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -35,7 +36,8 @@ func RunCommand(env *cli.Env) *cobra.Command {
 		Use:   "run ACCOUNT@HOST -- COMMAND",
 		Short: "request one command, and run it once it is approved",
 		Long: "Approvers sign the exact text, and the host runs only that: once, with /bin/sh, and without a\n" +
-			"terminal or input. The text stays in the audit log, so put no secret in it.\n\n" +
+			"terminal, input or the role's sudo. Quote the whole command, because its words are joined as ssh\n" +
+			"joins them. The text stays in the audit log, so put no secret in it.\n\n" +
 			"The exit code is the command's. 125 means that it did not run, so a retry is safe; a command's own\n" +
 			"125 becomes 126. After 255, it may have run. If you stop waiting with --timeout or --no-wait, repeat\n" +
 			"the same target and text to resume. Ctrl-C cancels the request, or ends the command.",
@@ -52,7 +54,23 @@ func RunCommand(env *cli.Env) *cobra.Command {
 	flags.register(cmd)
 	cmd.Flags().Lookup("no-wait").Usage = "do not wait for a decision; repeat the command later"
 	cmd.Flags().StringVar(&role, "role", "", "the `ROLE` to request (default: the one that needs the fewest approvals)")
+	cmd.InitDefaultHelpFlag()
+	help := cmd.Flags().Lookup("help")
+	help.Value = runHelp{help.Value, cmd}
 	return cmd
+}
+
+// runHelp is the value of run's --help flag. Without it, "run root@db1 df -h" would exit with 0, as if df had run.
+type runHelp struct {
+	pflag.Value
+	cmd *cobra.Command
+}
+
+func (h runHelp) Set(value string) error {
+	if h.cmd.Flags().NArg() > 1 {
+		return errors.New("put -- before the command")
+	}
+	return h.Value.Set(value)
 }
 
 // RunExitCode returns the exit code of pim-ssh run, for which every failure of our own, apart from Ctrl-C, means
@@ -66,7 +84,7 @@ func RunExitCode(err error) int {
 
 func runOnce(ctx context.Context, env *cli.Env, login, text string, role statement.RoleName, flags requestFlags) error {
 	if err := statement.CheckCommandText(text); err != nil {
-		return cli.Usage("put it in a script on the host, and run that", "approvers must be able to read the command, and %v", err)
+		return cli.Usage("write one line of printable ASCII, or run a script that is on the host", "approvers must be able to read the command, and %v", err)
 	}
 	if flags.reason == "" && !flags.prompts {
 		return cli.Usage(runExample, "a reason is required; approvers read it before they decide")
@@ -102,28 +120,25 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 	}
 
 	err = run.awaitAndRun(ctx)
-	if late, is := errors.AsType[*cli.TimedOut](err); is {
+	switch late, isLate := errors.AsType[*cli.TimedOut](err); {
+	case isLate:
 		late.Hint = "to keep waiting, repeat this command; to give up: pim-ssh cancel " + cli.ShortID(run.filed.ID())
 		rememberTimeout(c, run.filed)
-		return err
-	}
-	switch {
 	case run.mayHaveRun && ctx.Err() == nil:
 		// Keep the grant. Returning it would end a command that is still running, and let a retry run it again.
-		if !errors.Is(err, cli.ErrNo) {
+		if !errors.As(err, new(*cli.CommandFailed)) {
 			c.Term.Warn("%s", err)
 		}
 		c.Term.Warn("the command may have run, or may still be running; to find out: pim-ssh show %s\n"+
 			"  to end it, or before you run it again: pim-ssh cancel %[1]s", currentID(run.filed))
-		return commandFailed(statement.ExitUnknown)
-	case broker.KindOf(err) != broker.Unavailable:
+		return &cli.CommandFailed{Code: statement.ExitUnknown}
+	case broker.KindOf(err) == broker.Unavailable && !run.mayHaveRun:
+		rememberTimeout(c, run.filed) // a retry can use the same approval
+	default:
 		run.end(ctx)
 	}
 	return err
 }
-
-// commandFailed sets the exit code and prints nothing. As with ssh, only the command explains its failure.
-func commandFailed(code int) error { return errors.Join(cli.ErrNo, &cli.CommandFailed{Code: code}) }
 
 // commandRun is one call of pim-ssh run.
 type commandRun struct {
@@ -300,7 +315,7 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 	if code == 0 {
 		return nil
 	}
-	return commandFailed(code)
+	return &cli.CommandFailed{Code: code}
 }
 
 // end withdraws the request or returns the grant, also after Ctrl-C.

@@ -7,11 +7,13 @@ import (
 	"crypto"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -79,14 +81,33 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.G
 	cmd := exec.CommandContext(ctx, "ssh", append(sshArguments(t.entry, t.Host, t.Account, "GlobalKnownHostsFile "+hostKeys, options),
 		"false")...) // the host ignores this command
 	cmd.Env = append(os.Environ(), preparedSSH+"="+string(t.Account)+"@"+t.entry.addressOf(t.Host))
-	cmd.Stderr = c.Stderr
+	stderr := &sshErrors{to: c.Stderr}
+	cmd.Stderr = stderr
 	cmd.WaitDelay = time.Second
-	code, err := startWhenReady(cmd, c.Stdout)
+	code, err := startWhenReady(cmd, c.Stdout, c.Stderr)
+	if err != nil && stderr.isUnreachable {
+		return 0, &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprint(t.Host.Token.Name, " ", cli.ErrProviderDown),
+			Hint: "repeat this command; to give up: pim-ssh cancel " + cli.ShortID(grant), Err: cli.ErrProviderDown}
+	}
 	return code, cli.WithHint(err, "pim-ssh show "+cli.ShortID(grant))
 }
 
+// sshErrors passes on ssh's error output, and notices when it cannot connect. Its exit code would not tell that from a
+// refused login.
+type sshErrors struct {
+	to            io.Writer
+	isUnreachable bool
+}
+
+func (e *sshErrors) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("ssh: connect to host ")) || bytes.Contains(p, []byte("ssh: Could not resolve ")) {
+		e.isUnreachable = true
+	}
+	return e.to.Write(p)
+}
+
 // startWhenReady runs ssh, and tells pim-record to start the command once it is ready; see statement.CommandReady.
-func startWhenReady(cmd *exec.Cmd, stdout io.Writer) (int, error) {
+func startWhenReady(cmd *exec.Cmd, stdout, stderr io.Writer) (int, error) {
 	in, errIn := cmd.StdinPipe()
 	out, errOut := cmd.StdoutPipe()
 	if err := errors.Join(errIn, errOut, cmd.Start()); err != nil {
@@ -94,7 +115,7 @@ func startWhenReady(cmd *exec.Cmd, stdout io.Writer) (int, error) {
 	}
 
 	output := bufio.NewReader(out)
-	isReady := awaitReady(output, cmd.Stderr)
+	isReady := awaitReady(output, stderr)
 	if isReady {
 		_, _ = io.WriteString(in, statement.CommandStart) // if this fails, so does ssh
 	}
@@ -106,6 +127,8 @@ func startWhenReady(cmd *exec.Cmd, stdout io.Writer) (int, error) {
 	switch code := cmd.ProcessState.ExitCode(); {
 	case !isReady || code == statement.ExitNotRun:
 		return 0, cli.Denied("", "the host did not start the command")
+	case errors.Is(err, syscall.EPIPE): // the reader has seen enough, as in "pim-ssh run … | head"
+		return 128 + int(syscall.SIGPIPE), nil
 	case code < 0 || err != nil:
 		return statement.ExitUnknown, nil
 	default:
