@@ -169,10 +169,10 @@ func (s *hostLab) revoke(t testing.TB, host string, d broker.Dossier) {
 
 // stoppedSudo stops alice's sudo where it opens PAM's configuration, which is after a sudo rule matched, and continues
 // it when /tmp/go exists. A lease on that file (fcntl's F_SETLEASE, 1024, for writing, 1) blocks a process that opens
-// it, on a busy machine too.
-const stoppedSudo = `open my $pam, "+<", "/etc/pam.d/sudo" or die "open: $!"; my $there; $SIG{IO} = sub { $there = 1 }; until (fcntl $pam, 1024, 1) { $! == 11 or die "lease: $!"; select undef, undef, undef, 0.01 }
+// it, on a busy machine too. The agent also reads the file, so the script waits until /proc/locks lists sudo as blocked.
+const stoppedSudo = `open my $pam, "+<", "/etc/pam.d/sudo" or die "open: $!"; $SIG{IO} = "IGNORE"; until (fcntl $pam, 1024, 1) { $! == 11 or die "lease: $!"; select undef, undef, undef, 0.01 }
 my $sudo = fork // die; if (!$sudo) { open STDOUT, ">", "/tmp/parked"; open STDERR, ">&STDOUT"; exec qw(setpriv --reuid alice --regid alice --init-groups sudo -n /usr/bin/id) }
-select undef, undef, undef, 0.01 until $there; kill STOP => $sudo or die "stop: $!"; waitpid $sudo, 2; close $pam; open my $f, ">", "/tmp/stopped";
+select undef, undef, undef, 0.01 until qx(cat /proc/locks) =~ /BREAKER +\w+ +$sudo /; kill STOP => $sudo or die "stop: $!"; waitpid $sudo, 2; close $pam; open my $f, ">", "/tmp/stopped";
 select undef, undef, undef, 0.02 until -e "/tmp/go"; kill CONT => $sudo; waitpid $sudo, 0; exit $? >> 8`
 
 // alice may be root for a while. She has her sudo wait between its rule and PAM until she has a lesser grant.
