@@ -20,17 +20,25 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/wait"
+	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/recording/recorder"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/storage"
 )
 
 const restart = "/usr/bin/systemctl restart postgresql"
 
-func TestMain(m *testing.M) { hosttest.RunTests(m) }
+// The test binary acts as pim-record if it gets that program's arguments.
+func TestMain(m *testing.M) {
+	if code, isValid := recorder.Run(); isValid {
+		os.Exit(code)
+	}
+	hosttest.RunTests(m)
+}
 
 // askedHost is a host with a real agent that enforces and has just heard a broker. Its clocks stand still.
 type askedHost struct {
@@ -41,14 +49,14 @@ type askedHost struct {
 	asks, pam, principals string // sockets
 }
 
-func newAskedHost(t *testing.T, edit func(*policy.Document)) *askedHost {
+func newAskedHost(t *testing.T, edit func(*policy.Document), agentEdits ...func(*agent.Config)) *askedHost {
 	s := &askedHost{m: hosttest.NewMachine(t, brokertest.New(t, edit))}
 	s.m.Enforce()
 	s.m.Clock.Stop()
 	s.agent = agenttest.New(s.m, func(l *ledger.Ledger, files *storage.AgentDir) (_ agenttest.Reporter, err error) {
 		s.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files, Clock: s.m.Clock.Clock(), Log: s.m.Log.Logger()})
 		return s.reporter, err
-	})
+	}, agentEdits...)
 	if err := s.agent.TakeBeat(); err != nil {
 		t.Fatal(err)
 	}

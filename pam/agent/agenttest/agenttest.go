@@ -34,8 +34,10 @@ type Agent struct {
 }
 
 // New returns an agent that has loaded its saved state but is not running yet. It connects to no broker. The sudo rules
-// that it writes turn on sudo's logging only if m.Dir contains a file named "sudoers".
-func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.AgentDir) (Reporter, error)) *Agent {
+// that it writes turn on sudo's logging only if m.Dir contains a file named "sudoers". Each edit can change
+// the agent's configuration.
+func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.AgentDir) (Reporter, error),
+	edits ...func(*agent.Config)) *Agent {
 	m.T.Helper()
 	must := func(err error) {
 		m.T.Helper()
@@ -59,14 +61,18 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.AgentDir
 	ownProcs, err := agent.OwnProcs(m.Units.Trees)
 	must(err)
 
-	a, err := agent.New(m.T.Context(), agent.Config{
+	config := agent.Config{
 		Ledger: l, AgentDir: files, Observer: reporter, Units: m.Units, Names: m.NameService(), Clock: clocks, Log: log,
 		Connection: follow.New(follow.Config{Ledger: l, AgentDir: files, Reports: reporter, Clock: clocks, Log: log}),
 		Tools: sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers",
 			Sudoers: filepath.Join(m.Dir, "sudoers"), Log: files.Path("sudo.json")},
 		RunDir: runDir, BootID: m.BootID, OwnProcs: ownProcs, Helper: hosttest.HelperUID,
 		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return nil },
-	})
+	}
+	for _, edit := range edits {
+		edit(&config)
+	}
+	a, err := agent.New(m.T.Context(), config)
 	must(err)
 	return &Agent{a, l, reporter}
 }
