@@ -133,7 +133,13 @@ func TestRecordedLoginsHideTheHomeDirectory(t *testing.T) {
 
 func TestCommandIsRefusedWhilePAMEnvironmentMayExist(t *testing.T) {
 	const why = "error pim-ssh: a single command is refused while /pg/.pam_environment may; "
+	home := func(length int) string {
+		return "/etc/passwd=postgres:x:61010:61011::/" + strings.Repeat("h", length-1) + ":/bin/sh"
+	}
+	const longest = 255 - len("/.pam_environment")
 	run(t, "user=postgres answer=command", []scenario{
+		{"the longest home", home(longest) + " account", "ask A; ok"},
+		{"a longer home", home(longest+1) + " account", "ask A; denied"},
 		{"it exists", "/pg/.pam_environment= open", "ask O; " + why + "exit 1"},
 		{"in the account phase, whose message the user sees", "/pg/.pam_environment= account", "ask A; " + why + "denied"},
 		{"the home cannot be read", "/pg= open", "ask O; " + why + "exit 1"},
