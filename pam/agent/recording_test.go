@@ -3,6 +3,7 @@
 package agent
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -142,6 +143,21 @@ func TestFindingsDecideHowASessionIsRecorded(t *testing.T) {
 			if slices.Contains(shown, "logins") != (want.login == refused) || slices.Contains(shown, "sudo") != (want.sudo == refused) {
 				t.Errorf("%q, %s: the host's state says that it refuses %q", record, sentence, shown)
 			}
+		}
+	}
+}
+
+// The other tests of this check are too slow for mutation testing.
+func TestOnlyARequiredRecordingIsRefusedWithoutARecorder(t *testing.T) {
+	h := newManualHost(t, nil)
+	h.SetFindings([]finding.Finding{finding.New(finding.RecorderMissing, "here", "pim-record is missing", "")})
+	for record, want := range map[policy.Record]error{policy.RecordNone: nil, policy.RecordOn: nil, policy.RecordRequired: errCannotRecord} {
+		s := system.Session{Account: "postgres", Record: record}
+		if err := h.checkRecording(&s); !errors.Is(err, want) {
+			t.Errorf("record %q: got %v, want %v", record, err, want)
+		}
+		if got, want := s.Unrecorded != "", record == policy.RecordOn; got != want {
+			t.Errorf("record %q: marked as unrecorded: got %t, want %t", record, got, want)
 		}
 	}
 }
