@@ -126,6 +126,12 @@ func (c *company) followDoctor() {
 	c.await("doctor is never content", func() error {
 		for _, r := range decodeLines[doctor.Result](c, operator.do("doctor --json")) {
 			isIntended := (r.Check == "threshold" && c.threshold == 1) || r.Check == "drill" // a drill needs sshd
+			if r.Check == "fork" && strings.HasPrefix(r.Summary, "no contact with") {
+				if len(c.onlineHosts()) == len(c.hosts) {
+					return fmt.Errorf("every host is on, but doctor says: %s", r.Summary)
+				}
+				continue
+			}
 			if r.State == "missing" && !isIntended {
 				c.fix(operator, r)
 				return fmt.Errorf("%+v", r)
