@@ -52,18 +52,18 @@ func (c *alertCounts) add(a alert.Alert) {
 	}
 }
 
-func (m *months) fetchAlerts(ctx context.Context, c *cli.Connection) error {
+func (p *period) fetchAlerts(ctx context.Context, c *cli.Connection) error {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return err
 	}
 	all, err := brokers.Alerts(ctx, true)
-	m.addAlerts(all)
+	p.addAlerts(all)
 	return err
 }
 
-func (m *months) addAlerts(all []alert.Alert) {
-	s := &m.Alerts
+func (p *period) addAlerts(all []alert.Alert) {
+	s := &p.Alerts
 	type key struct {
 		id statement.AlertID
 		by string
@@ -77,7 +77,7 @@ func (m *months) addAlerts(all []alert.Alert) {
 
 	s.ByRule = map[policy.AlertRule]*alertCounts{}
 	for _, a := range all {
-		if !m.includes(a.At) {
+		if !p.includes(a.At) {
 			continue
 		}
 		s.Total.add(a)

@@ -50,13 +50,13 @@ func (p *page) addChanges() {
 	}
 }
 
-func (m *months) changesByHost(grants map[string]*summary.Access) (all []*change) {
+func (p *period) changesByHost(grants map[string]*summary.Access) (all []*change) {
 	latest := map[[2]string]*change{}
-	for _, row := range m.residue {
+	for _, row := range p.residue {
 		report := row.Report()
 		found := report.LeftBehind()
 		if slices.ContainsFunc(found.Findings, isUnchecked) {
-			m.Unchecked++
+			p.Unchecked++
 		}
 		for _, what := range describeChanges(found) {
 			key := [2]string{row.Actor, what}
@@ -88,13 +88,13 @@ func (c *change) addReport(grant string, found statement.Residue) {
 	}
 }
 
-func (m *months) nameAuthors(c *change, grants map[string]*summary.Access) {
+func (p *period) nameAuthors(c *change, grants map[string]*summary.Access) {
 	for id, isPossible := range c.grants {
 		switch a := grants[id]; {
 		case !isPossible:
 		case a == nil || a.Role == "":
 			c.Rest = append(c.Rest, "whoever held "+id)
-		case m.role(a.Role).givesRoot:
+		case p.role(a.Role).givesRoot:
 			c.Root = appendNew(c.Root, fmt.Sprintf("%s (%s)", a.Person, a.Role))
 		default:
 			c.Rest = appendNew(c.Rest, fmt.Sprintf("%s (%s)", a.Person, a.Role))

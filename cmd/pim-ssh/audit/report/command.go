@@ -30,14 +30,14 @@ func Command(env *cli.Env) *cobra.Command {
 				return cli.Usage("pim-ssh audit report --quarter "+quarter, "--month and --quarter cannot be combined")
 			}
 			name := cmp.Or(month, quarter, env.Clock().Std().Format("2006-01"))
-			m := parseMonths(name)
-			if m == nil || m.since > env.Clock() || m.since <= 0 {
+			p := parsePeriod(name)
+			if p == nil || p.since > env.Clock() || p.since <= 0 {
 				return cli.Usage("--month 2026-12, or --quarter 2026-Q4", "%q is not a month or quarter that has begun", name)
 			}
-			if err := writeReport(cmd.Context(), env, m, dir, cmp.Or(file, "report-"+name+".html")); err != nil {
+			if err := writeReport(cmd.Context(), env, p, dir, cmp.Or(file, "report-"+name+".html")); err != nil {
 				return audit.TellFailure(env, err, audit.IfJSON(env, func(v verdict.Verdict) any { return map[string]any{"verdict": v} }))
 			}
-			return audit.VerdictError(m.Verdict, requireComplete)
+			return audit.VerdictError(p.Verdict, requireComplete)
 		},
 	}
 
@@ -50,47 +50,47 @@ func Command(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// parseMonths reads 2026-12 or 2026-Q4. It returns nil for anything else.
-func parseMonths(text string) *months {
+// parsePeriod reads 2026-12 or 2026-Q4. It returns nil for anything else.
+func parsePeriod(text string) *period {
 	if start, err := time.Parse("2006-01", text); err == nil {
-		return newMonths(start.Format("January 2006"), start, 1)
+		return newPeriod(start.Format("January 2006"), start, 1)
 	}
 	parsed, err := time.Parse("2006-Q1", strings.ToUpper(text)) // the layout's "1" parses the quarter's number as a month
 	quarter := int(parsed.Month())
 	if err != nil || quarter > 4 {
 		return nil
 	}
-	return newMonths(parsed.Format("Q1 2006"), parsed.AddDate(0, 2*(quarter-1), 0), 3)
+	return newPeriod(parsed.Format("Q1 2006"), parsed.AddDate(0, 2*(quarter-1), 0), 3)
 }
 
-func writeReport(ctx context.Context, env *cli.Env, m *months, dir, file string) error {
-	events := m.selection()
+func writeReport(ctx context.Context, env *cli.Env, p *period, dir, file string) error {
+	events := p.selection()
 	c, err := audit.Open(ctx, env, dir, &events)
 	if err != nil {
 		return err
 	}
-	m.chain = c.Chain()
-	if err := m.read(ctx, env, &events); err != nil {
+	p.chain = c.Chain()
+	if err := p.read(ctx, env, &events); err != nil {
 		return err
 	}
 
 	if dir != "" {
-		m.Alerts.Unavailable = "this report was made from a copy of the audit log, and only brokers keep alerts"
-	} else if err := m.fetchAlerts(ctx, c); err != nil {
-		m.Alerts.Unavailable = err.Error()
+		p.Alerts.Unavailable = "this report was made from a copy of the audit log, and only brokers keep alerts"
+	} else if err := p.fetchAlerts(ctx, c); err != nil {
+		p.Alerts.Unavailable = err.Error()
 		env.Term.Warn("the report lists no alerts: %s", err)
 	}
 
 	var text bytes.Buffer
-	if err := m.render(&text, events.Basis().LogHead); err != nil {
+	if err := p.render(&text, events.Basis().LogHead); err != nil {
 		return err
 	}
 	if err := cli.WriteFile(file, text.Bytes(), 0o600); err != nil {
 		return err
 	}
-	audit.TellVerdict(env, m.Verdict, "the report on "+m.Name, "--json lists them all")
+	audit.TellVerdict(env, p.Verdict, "the report on "+p.Name, "--json lists them all")
 	if env.JSON() {
-		return env.Term.JSON(map[string]any{"file": file, "events": m.Events, "verdict": m.Verdict})
+		return env.Term.JSON(map[string]any{"file": file, "events": p.Events, "verdict": p.Verdict})
 	}
 	env.Term.Result("%s", file)
 	return nil

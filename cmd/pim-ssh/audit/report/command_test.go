@@ -16,8 +16,8 @@ func TestAReportCoversAMonthOrAQuarter(t *testing.T) {
 		"Q4":      "",
 	} {
 		got := ""
-		if m := parseMonths(text); m != nil {
-			got = fmt.Sprintf("%s: %s, %d days", m.Name, (&page{months: m}).Period(), len(m.dayBars(nil)))
+		if m := parsePeriod(text); m != nil {
+			got = fmt.Sprintf("%s: %s, %d days", m.Name, (&page{period: m}).Period(), len(m.dayBars(nil)))
 		}
 		if got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
@@ -29,7 +29,7 @@ func FuzzParseMonths(f *testing.F) {
 	f.Add("2026-Q4")
 	f.Add("2026-12")
 	f.Fuzz(func(t *testing.T, text string) {
-		if m := parseMonths(text); m != nil && (len(m.unapprovedByDay) < 28 || len(m.unapprovedByDay) > 92) {
+		if m := parsePeriod(text); m != nil && (len(m.unapprovedByDay) < 28 || len(m.unapprovedByDay) > 92) {
 			t.Errorf("%q has %d days", text, len(m.unapprovedByDay))
 		}
 	})

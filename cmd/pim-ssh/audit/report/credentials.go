@@ -53,23 +53,23 @@ func blockIn(ev event.Event) (block statement.SubjectBlock, named []credential) 
 }
 
 // followCredentials notes blocks, and the SSO subjects that users sign with. Events may come in any order.
-func (m *months) followCredentials(ev event.Event, row summary.Event) {
+func (p *period) followCredentials(ev event.Event, row summary.Event) {
 	block, named := blockIn(ev)
 	for _, c := range named {
-		use := getOrAdd(m.credentials, c)
+		use := getOrAdd(p.credentials, c)
 		use.changes = append(use.changes, blockChange{ev.Head(), block.Lift})
 	}
 	if _, isRefused := ev.(*event.StatementRefused); !isRefused && row.SignIn != nil && row.SignIn.Subject != "" {
 		c := credential{issuer: row.SignIn.Issuer, subject: row.SignIn.Subject}
 		user := statement.Person(row.Actor)
-		getOrAdd(m.credentials, c).signer = user
-		m.subjects[user] = appendNew(m.subjects[user], c)
+		getOrAdd(p.credentials, c).signer = user
+		p.subjects[user] = appendNew(p.subjects[user], c)
 	}
 }
 
 // blockedSince returns since when a credential has been blocked, or zero if it is not blocked at the period's end.
-func (m *months) blockedSince(c credential) (since statement.Time) {
-	changes := getOrAdd(m.credentials, c).changes
+func (p *period) blockedSince(c credential) (since statement.Time) {
+	changes := getOrAdd(p.credentials, c).changes
 	slices.SortFunc(changes, func(a, b blockChange) int { return cmp.Compare(a.Index, b.Index) })
 	for _, change := range changes {
 		since = cmp.Or(since, change.At)

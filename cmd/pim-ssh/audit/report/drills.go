@@ -24,12 +24,12 @@ type session struct {
 	kind  string
 }
 
-func (m *months) addUnapproved(id string, one *incident) {
-	m.incidents[id] = one
-	m.Unapproved = append(m.Unapproved, one)
+func (p *period) addUnapproved(id string, one *incident) {
+	p.incidents[id] = one
+	p.Unapproved = append(p.Unapproved, one)
 }
 
-func (m *months) beginSession(report statement.Report, row summary.Event) {
+func (p *period) beginSession(report statement.Report, row summary.Event) {
 	s := &session{index: row.Index, kind: summary.BreakglassKind(report)}
 	custodians := text.Join(slices.Sorted(slices.Values(row.Custodians)), ", ")
 	what := s.kind + " session "
@@ -37,38 +37,38 @@ func (m *months) beginSession(report statement.Report, row summary.Event) {
 		what = "gap in the host's log of sessions, "
 	}
 	details := slices.DeleteFunc(slices.Clone(report.Items), func(item string) bool { return strings.HasPrefix(item, statement.ItemCustodian) })
-	m.addUnapproved(row.Entry, &incident{At: row.When(), Who: cmp.Or(custodians, "unknown"), Where: row.Actor,
+	p.addUnapproved(row.Entry, &incident{At: row.When(), Who: cmp.Or(custodians, "unknown"), Where: row.Actor,
 		What: summary.Some(append([]string{what + row.Entry}, details...), "; "), session: s})
 }
 
 // separateDrills removes the break-glass sessions that were only drills from the report's lists of incidents. It counts
 // the remaining, real sessions.
-func (m *months) separateDrills() {
+func (p *period) separateDrills() {
 	reviewed := map[*drill.Drill]*reviewedDrill{}
-	for _, d := range m.drills.Drills {
+	for _, d := range p.drills.Drills {
 		reviewed[d] = &reviewedDrill{Drill: d}
-		m.Drills = append(m.Drills, reviewed[d])
+		p.Drills = append(p.Drills, reviewed[d])
 	}
 
-	isDrill := func(one *incident) bool { return one.session != nil && m.drills.Of(one.session.index) != nil }
-	for _, one := range m.Unapproved {
+	isDrill := func(one *incident) bool { return one.session != nil && p.drills.Of(one.session.index) != nil }
+	for _, one := range p.Unapproved {
 		switch s := one.session; {
 		case isDrill(one):
-			if d := reviewed[m.drills.Of(s.index)]; one.ReviewedBy == "" {
+			if d := reviewed[p.drills.Of(s.index)]; one.ReviewedBy == "" {
 				d.Unreviewed++
 			} else {
 				d.Reviewers = appendNew(d.Reviewers, one.ReviewedBy)
 			}
 		case s == nil || s.kind == summary.ByGap:
-		case m.includes(one.At):
-			m.Sessions++
-			m.unapprovedByDay[m.dayOf(min(one.At, m.end()))]++
+		case p.includes(one.At):
+			p.Sessions++
+			p.unapprovedByDay[p.dayOf(min(one.At, p.end()))]++
 		default:
-			m.Outside++
+			p.Outside++
 		}
 	}
 
-	m.Unapproved = slices.DeleteFunc(m.Unapproved, isDrill)
-	m.Reviews = slices.DeleteFunc(m.Reviews, isDrill)
-	m.Accesses = slices.DeleteFunc(m.Accesses, func(a *summary.Access) bool { return m.drills.Of(a.Events[0]) != nil })
+	p.Unapproved = slices.DeleteFunc(p.Unapproved, isDrill)
+	p.Reviews = slices.DeleteFunc(p.Reviews, isDrill)
+	p.Accesses = slices.DeleteFunc(p.Accesses, func(a *summary.Access) bool { return p.drills.Of(a.Events[0]) != nil })
 }

@@ -60,11 +60,11 @@ var timeGaps = []verdict.Code{reader.Restored, reader.PeriodNotCovered, reader.H
 	hostverify.ReportsMissing, hostverify.Running}
 
 // noteGaps sums up the reasons of the verdict, so that the first page cannot contradict the list of those reasons.
-func (m *months) noteGaps() {
-	c := &m.Coverage
+func (p *period) noteGaps() {
+	c := &p.Coverage
 	byHost := map[statement.HostName]*lack{}
 	byStart := func(a, b verdict.Reason) int { return cmp.Compare(a.From, b.From) }
-	for _, r := range slices.SortedStableFunc(slices.Values(m.Verdict.Reasons), byStart) {
+	for _, r := range slices.SortedStableFunc(slices.Values(p.Verdict.Reasons), byStart) {
 		c.isUnchecked = c.isUnchecked || (r.Code == reader.EventsNotChecked && r.Grant == "")
 		if r.VerifiedUpTo != 0 { // still open, but nothing is missing
 			continue
@@ -76,10 +76,10 @@ func (m *months) noteGaps() {
 
 		l := getOrAdd(byHost, r.Host)
 		l.Host = r.Host
-		l.isFormer = m.hosts[r.Host] == nil
+		l.isFormer = p.hosts[r.Host] == nil
 		l.Reasons = append(l.Reasons, r)
 		if r.Code == reader.Restored && r.Host == "" {
-			m.noteRestore(r)
+			p.noteRestore(r)
 		}
 		if r.Code == reader.GrantMissing {
 			l.grants++
@@ -90,8 +90,8 @@ func (m *months) noteGaps() {
 			continue
 		}
 		l.isUnknown = l.isUnknown || r.From == 0 || r.Until == 0
-		from := max(r.From, m.since, l.until)
-		l.until = max(from, min(cmp.Or(r.Until, m.end()), m.end()))
+		from := max(r.From, p.since, l.until)
+		l.until = max(from, min(cmp.Or(r.Until, p.end()), p.end()))
 		l.size += l.until.Sub(from)
 	}
 
@@ -100,8 +100,8 @@ func (m *months) noteGaps() {
 	c.OfHosts = slices.SortedFunc(maps.Values(byHost), func(a, b *lack) int {
 		return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.Host, b.Host))
 	})
-	c.Hosts = len(m.hosts)
-	for name := range m.hosts {
+	c.Hosts = len(p.hosts)
+	for name := range p.hosts {
 		if byHost[name] == nil {
 			c.Complete++
 		}

@@ -44,25 +44,25 @@ type fleet struct {
 	Others                       []statement.HostName
 }
 
-func (m *months) followHosts(ev event.Event, row summary.Event) {
+func (p *period) followHosts(ev event.Event, row summary.Event) {
 	switch ev.(type) {
 	case *event.HostRemoved, *event.HostDropped:
-		getOrAdd(m.hosts, summary.SubjectOf(ev).Host).privileges = nil
+		getOrAdd(p.hosts, summary.SubjectOf(ev).Host).privileges = nil
 	}
 	switch report := row.Report(); report.What {
 	case statement.HostPrivileges:
-		getOrAdd(m.hosts, report.Host).privileges = hostprivileges.Effective(report.Items)
+		getOrAdd(p.hosts, report.Host).privileges = hostprivileges.Effective(report.Items)
 	case statement.HostReady:
-		m.noteMode(row)
+		p.noteMode(row)
 	}
 }
 
-func (m *months) noteMode(row summary.Event) {
+func (p *period) noteMode(row summary.Event) {
 	report := row.Report()
-	h := getOrAdd(m.hosts, report.Host)
+	h := getOrAdd(p.hosts, report.Host)
 	at := min(row.When(), row.At)
-	m.countObserved(h, at)
-	if h.Mode == statement.Enforcing && report.Mode == statement.Observing && row.At >= m.since {
+	p.countObserved(h, at)
+	if h.Mode == statement.Enforcing && report.Mode == statement.Observing && row.At >= p.since {
 		h.Released = at
 	}
 	h.Mode = report.Mode
@@ -72,36 +72,36 @@ func (m *months) noteMode(row summary.Event) {
 }
 
 // countObserved adds the time since the host's last report to h.Observed, if that report said it was in observe mode.
-func (m *months) countObserved(h *host, until statement.Time) {
+func (p *period) countObserved(h *host, until statement.Time) {
 	if h.Mode == statement.Observing {
-		h.Observed += max(0, until.Sub(max(h.Reported, m.since)))
+		h.Observed += max(0, until.Sub(max(h.Reported, p.since)))
 	}
 }
 
 // noteFleet notes which hosts were enrolled during the period. It returns the hosts that enrolled before the period and
 // have not reported their mode (enforce or observe) in the events read so far. The caller must search earlier events
 // for their mode.
-func (m *months) noteFleet(f *summary.Follower) (unknown []statement.HostName) {
-	m.revision = max(m.revision, f.RevisionAt(m.until-1))
+func (p *period) noteFleet(f *summary.Follower) (unknown []statement.HostName) {
+	p.revision = max(p.revision, f.RevisionAt(p.until-1))
 	for name, terms := range f.Machines {
-		terms = slices.DeleteFunc(slices.Clone(terms), func(t hostverify.Term) bool { return t.From >= m.until || t.Until <= m.since })
+		terms = slices.DeleteFunc(slices.Clone(terms), func(t hostverify.Term) bool { return t.From >= p.until || t.Until <= p.since })
 		if len(terms) == 0 {
-			delete(m.hosts, name)
+			delete(p.hosts, name)
 			continue
 		}
 
-		h := getOrAdd(m.hosts, name)
+		h := getOrAdd(p.hosts, name)
 		last := terms[len(terms)-1]
 		h.enrolled = last.From
-		if last.Until < m.until {
+		if last.Until < p.until {
 			h.Left = last.Until
 		}
 		for _, t := range terms {
-			if t.Until < m.until {
+			if t.Until < p.until {
 				h.Removals = append(h.Removals, t.Until)
 			}
 		}
-		if h.Mode == "" && last.From < m.since {
+		if h.Mode == "" && last.From < p.since {
 			unknown = append(unknown, name)
 		}
 	}

@@ -47,7 +47,7 @@ type leaver struct {
 }
 
 // noteBlock notes that keys or an SSO identity were blocked or unblocked.
-func (m *months) noteBlock(ev event.Event, row summary.Event) {
+func (p *period) noteBlock(ev event.Event, row summary.Event) {
 	block, named := blockIn(ev)
 	name := block.Of
 	what := cli.Count(len(named), "key")
@@ -55,8 +55,8 @@ func (m *months) noteBlock(ev event.Event, row summary.Event) {
 	case block.Subject != "":
 		what = fmt.Sprintf("subject %s at %s", block.Subject, block.Issuer)
 		// block.Of is only a label that the signer chose, so prefer the user for whom the policy lists the subject.
-		owner, _ := m.policy().SubjectOwner(block.Issuer, block.Subject)
-		name = cmp.Or(owner, getOrAdd(m.credentials, named[0]).formerOwner, name)
+		owner, _ := p.policy().SubjectOwner(block.Issuer, block.Subject)
+		name = cmp.Or(owner, getOrAdd(p.credentials, named[0]).formerOwner, name)
 	case slices.Contains(named, credential{workload: name}):
 		what = "workload identity"
 	}
@@ -65,13 +65,13 @@ func (m *months) noteBlock(ev event.Event, row summary.Event) {
 	if name.FromDirectory() { // several users can share that label
 		id += statement.Person(" " + what)
 	}
-	l := getOrAdd(m.leavers, id)
+	l := getOrAdd(p.leavers, id)
 	l.Name = name
 	l.named = appendNew(l.named, named...)
 	verb := "unblocked"
 	if !block.Lift {
 		verb = "blocked"
-		m.countBlock(l, row.Actor+": "+block.Why, string(block.Issuer))
+		p.countBlock(l, row.Actor+": "+block.Why, string(block.Issuer))
 	}
 	l.note(row.At, fmt.Sprintf("%s %s by %s: %s", what, verb, row.Actor, block.Why))
 }
@@ -80,12 +80,12 @@ func (l *leaver) note(at statement.Time, what string) {
 	l.History = append(l.History, incident{At: at, What: what})
 }
 
-// countBlock counts runs of `pim-ssh block` in m.Blocks. One run can log several events: one for the SSH keys, and one
+// countBlock counts runs of `pim-ssh block` in p.Blocks. One run can log several events: one for the SSH keys, and one
 // for each identity provider. So an event counts as a new run only if its signer or reason differs from the last, or if
 // its provider is repeated.
-func (m *months) countBlock(l *leaver, cause, provider string) {
+func (p *period) countBlock(l *leaver, cause, provider string) {
 	if cause != l.cause || slices.Contains(l.providers, provider) {
-		m.Blocks++
+		p.Blocks++
 		l.cause = cause
 		l.providers = nil
 	}
@@ -97,9 +97,9 @@ func isListed(doc *policy.Document, name statement.Person) bool {
 }
 
 // noteRemovals notes the users that the policy revision doc removes, or brings back.
-func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
+func (p *period) noteRemovals(before, doc *policy.Document, r revision) {
 	by := fmt.Sprintf(" by revision %d, signed by %s", r.Number, r.SignedBy)
-	for name, l := range m.leavers {
+	for name, l := range p.leavers {
 		if isListed(doc, name) && !isListed(before, name) {
 			l.removed = 0
 			l.note(r.At, "added again"+by)
@@ -110,12 +110,12 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 		if isListed(doc, name) {
 			continue
 		}
-		l := getOrAdd(m.leavers, name)
+		l := getOrAdd(p.leavers, name)
 		l.Name = name
 		l.removed = r.At
 		l.note(r.At, "removed from the policy"+by)
 		for issuer, subject := range before.People[name].Subjects {
-			getOrAdd(m.credentials, credential{issuer: issuer, subject: subject}).formerOwner = name
+			getOrAdd(p.credentials, credential{issuer: issuer, subject: subject}).formerOwner = name
 		}
 	}
 }
@@ -125,8 +125,8 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 // If a user was removed after the backup was taken, the restore logs that policy revision again, with the earliest time
 // at which it could have taken effect. The user may still have had access then, so the report shows the time of the
 // restore instead.
-func (m *months) noteRestore(gap verdict.Reason) {
-	for _, l := range m.leavers {
+func (p *period) noteRestore(gap verdict.Reason) {
+	for _, l := range p.leavers {
 		if l.removed != 0 && l.removed >= gap.From && l.removed <= gap.Until {
 			l.removed = gap.Until
 			l.isRestored = true
@@ -176,22 +176,22 @@ func survivesRemoval(doc *policy.Document, c credential) bool {
 }
 
 // outcomeOf says what became of a leaver. If none of their credentials works any more, it also returns since when.
-func (m *months) outcomeOf(l *leaver) (_ outcome, cutOff statement.Time) {
-	doc := m.policy()
+func (p *period) outcomeOf(l *leaver) (_ outcome, cutOff statement.Time) {
+	doc := p.policy()
 	name := l.Name
-	isBlocked := func(c credential) bool { return m.blockedSince(c) != 0 }
-	own, earlier := listedFor(m.chain.Until(doc.Revision), name)
+	isBlocked := func(c credential) bool { return p.blockedSince(c) != 0 }
+	own, earlier := listedFor(p.chain.Until(doc.Revision), name)
 	if name.FromDirectory() {
-		own = m.subjects[name]
+		own = p.subjects[name]
 	}
 	isRemoved := !name.FromDirectory() && !isListed(doc, name)
 
 	for _, c := range own {
 		switch {
 		case isBlocked(c):
-			cutOff = max(cutOff, m.blockedSince(c))
+			cutOff = max(cutOff, p.blockedSince(c))
 		case isRemoved && !survivesRemoval(doc, c):
-			cutOff = max(cutOff, l.removed, m.since)
+			cutOff = max(cutOff, l.removed, p.since)
 		case isRemoved:
 			return outcomeNotBlocked, 0
 		case name.FromDirectory() && slices.ContainsFunc(l.named, isBlocked):
@@ -215,9 +215,9 @@ func (m *months) outcomeOf(l *leaver) (_ outcome, cutOff statement.Time) {
 }
 
 // undecidedLeavers returns those whose outcome may depend on a block or a subject from before the period.
-func (m *months) undecidedLeavers() (names []statement.Person) {
-	for _, l := range m.leavers {
-		if _, cutOff := m.outcomeOf(l); cutOff == 0 || l.Name.FromDirectory() {
+func (p *period) undecidedLeavers() (names []statement.Person) {
+	for _, l := range p.leavers {
+		if _, cutOff := p.outcomeOf(l); cutOff == 0 || l.Name.FromDirectory() {
 			names = appendNew(names, l.Name)
 		}
 	}

@@ -141,7 +141,7 @@ func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
 	m, _ := pageOf(t, d, log)
 	m.Verdict = verdict.Of(verdict.Reason{Code: reader.Restored, From: log.Now - hour, Until: log.Now + 20*hour})
 	m.noteGaps()
-	(&page{months: m}).addLeavers()
+	(&page{period: m}).addLeavers()
 	if got, want := m.leavers["zoe"].When(), "Dec 1, 20:00 or earlier"; got != want {
 		t.Errorf("zoe was cut off on %q, want %q", got, want)
 	}

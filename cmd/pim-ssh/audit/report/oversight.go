@@ -25,37 +25,37 @@ type revision struct {
 const maxChanges = 50
 
 // noteOversight notes the period's policy revisions, blocks, reviews and acknowledgements.
-func (m *months) noteOversight(ev event.Event, row summary.Event) {
+func (p *period) noteOversight(ev event.Event, row summary.Event) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		m.Revisions = append(m.Revisions, m.adopt(e))
+		p.Revisions = append(p.Revisions, p.adopt(e))
 	case *event.PolicyAnnounced:
-		m.Revisions = append(m.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
+		p.Revisions = append(p.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
 	case *event.PolicyForked:
-		m.Revisions = append(m.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
+		p.Revisions = append(p.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
 	case *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
-		m.noteBlock(ev, row)
+		p.noteBlock(ev, row)
 	case *event.GrantReviewed:
-		m.noteReview(row, string(e.Grant), fmt.Sprintf("%s, %s of %s", cli.ShortID(string(e.Grant)), row.Role, row.Person))
+		p.noteReview(row, string(e.Grant), fmt.Sprintf("%s, %s of %s", cli.ShortID(string(e.Grant)), row.Role, row.Person))
 	case *event.EntryReviewed:
-		m.noteReview(row, row.Entry, "session "+row.Entry)
+		p.noteReview(row, row.Entry, "session "+row.Entry)
 	case *event.EligibilityReviewed:
-		m.noteReview(row, "", row.What)
+		p.noteReview(row, "", row.What)
 	case *event.AlertsAcknowledged:
 		ids := summary.Body[statement.Acknowledgement](e.Proof).Alerts
-		m.Alerts.Acknowledgements = append(m.Alerts.Acknowledgements, &acknowledgement{row.At, row.Actor, row.Why, ids})
+		p.Alerts.Acknowledgements = append(p.Alerts.Acknowledgements, &acknowledgement{row.At, row.Actor, row.Why, ids})
 	}
 }
 
 // noteReview adds a review to the report, and marks the grant or session with the given ID as reviewed. id is empty if
 // the review was about who is eligible for roles.
-func (m *months) noteReview(row summary.Event, id, subject string) {
+func (p *period) noteReview(row summary.Event, id, subject string) {
 	review := &incident{At: row.At, Who: row.Actor, Where: summary.Some(row.Scope(), ", "), What: subject + ": " + row.Why}
-	if one := m.incidents[id]; one != nil {
+	if one := p.incidents[id]; one != nil {
 		one.ReviewedBy = describeReviewer(statement.Person(row.Actor), row.About())
 		review.session = one.session
 	}
-	m.Reviews = append(m.Reviews, review)
+	p.Reviews = append(p.Reviews, review)
 }
 
 func describeReviewer(reviewer statement.Person, holders []statement.Person) string {
@@ -67,40 +67,40 @@ func describeReviewer(reviewer statement.Person, holders []statement.Person) str
 
 // addAccess adds a grant or session to the report. It also takes the approvers and the reviewer from a, because they
 // may have acted outside the report's period.
-func (m *months) addAccess(a *summary.Access) {
-	m.Accesses = append(m.Accesses, a)
+func (p *period) addAccess(a *summary.Access) {
+	p.Accesses = append(p.Accesses, a)
 	if a.Kind == summary.ByGrant {
-		u := m.useOf(a.Person, a.Role)
+		u := p.useOf(a.Person, a.Role)
 		u.Approvers = appendNew(u.Approvers, a.Approvers...)
 	}
 	// A reinstalled host reuses session IDs. To be sure that this is the same session, also compare the index of its
 	// first event in the audit log.
-	if one := m.incidents[a.ID]; one != nil && (one.session == nil || one.session.index == a.Events[0]) {
+	if one := p.incidents[a.ID]; one != nil && (one.session == nil || one.session.index == a.Events[0]) {
 		one.ReviewedBy = describeReviewer(a.ReviewedBy, a.People())
 	}
 }
 
 // adopt processes a newly adopted policy revision: it notes removed users and ended eligibility, and returns the
 // revision's row for the report.
-func (m *months) adopt(e *event.PolicyAdopted) revision {
-	m.Adoptions++
+func (p *period) adopt(e *event.PolicyAdopted) revision {
+	p.Adoptions++
 	r := revision{At: e.At, Number: e.Revision}
-	doc, known := m.chain.At(e.Revision)
+	doc, known := p.chain.At(e.Revision)
 	if !known {
 		r.Changes = []string{"this computer has not verified the revision; run pim-ssh policy log while a broker is reachable"}
 		return r
 	}
 
-	before, _ := m.chain.At(e.Revision - 1)
+	before, _ := p.chain.At(e.Revision - 1)
 	r.SignedBy = signersOf(before, doc, e.Proof)
 	r.Changes = []string{"the first policy"}
 	if before != nil {
 		r.Changes = policyfile.DifferenceForAlert(before, doc, true)
-		m.noteEligible(before, e.At)
-		m.noteRemovals(before, doc, r)
+		p.noteEligible(before, e.At)
+		p.noteRemovals(before, doc, r)
 	}
 
-	m.adopted = e.At
+	p.adopted = e.At
 	if more := len(r.Changes) - maxChanges; more > 0 {
 		r.Changes = append(r.Changes[:maxChanges], fmt.Sprintf("and %d more: pim-ssh policy log", more))
 	}

@@ -20,7 +20,7 @@ var pageText string
 
 // page is what report.html shows.
 type page struct {
-	*months
+	*period
 	Head       statement.LogHead
 	Deployment statement.Hash
 	Revision   uint64
@@ -64,22 +64,22 @@ const (
 	maxReasons = 100
 )
 
-func (m *months) render(to io.Writer, head statement.LogHead) error {
-	m.closeDays(m.dayOf(m.Last) + 1)
-	m.noteEligible(m.policy(), m.end()+1)
-	m.separateDrills()
+func (p *period) render(to io.Writer, head statement.LogHead) error {
+	p.closeDays(p.dayOf(p.Last) + 1)
+	p.noteEligible(p.policy(), p.end()+1)
+	p.separateDrills()
 
-	p := page{months: m, Head: head, Deployment: m.chain.Deployment(), Revision: m.policy().Revision,
-		Standing: m.dayBars(m.standingByDay), WithoutAnswer: m.dayBars(m.unapprovedByDay), Commands: mostFrequent(m.commands)}
-	p.addRoles()
-	p.addEligible()
-	p.addUnused()
-	p.addChanges()
-	p.addLeavers()
-	p.addHosts()
-	for _, one := range m.Unapproved {
+	whole := page{period: p, Head: head, Deployment: p.chain.Deployment(), Revision: p.policy().Revision,
+		Standing: p.dayBars(p.standingByDay), WithoutAnswer: p.dayBars(p.unapprovedByDay), Commands: mostFrequent(p.commands)}
+	whole.addRoles()
+	whole.addEligible()
+	whole.addUnused()
+	whole.addChanges()
+	whole.addLeavers()
+	whole.addHosts()
+	for _, one := range p.Unapproved {
 		if one.ReviewedBy == "" {
-			p.Unreviewed++
+			whole.Unreviewed++
 		}
 	}
 
@@ -93,7 +93,7 @@ func (m *months) render(to io.Writer, head statement.LogHead) error {
 	if err != nil {
 		return err
 	}
-	return t.Execute(to, &p)
+	return t.Execute(to, &whole)
 }
 
 func date(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") }
@@ -115,10 +115,10 @@ func roughly(d statement.Seconds) string {
 // percent rounds up, so that a tiny share still gets a visible bar.
 func percent[T ~int | ~int64](n, of T) int { return int((100*n + max(of, 1) - 1) / max(of, 1)) }
 
-func (m *months) dayBars(values []int) []bar {
-	bars := make([]bar, len(m.unapprovedByDay))
+func (p *period) dayBars(values []int) []bar {
+	bars := make([]bar, len(p.unapprovedByDay))
 	for i := range bars {
-		day := m.since.Std().AddDate(0, 0, i)
+		day := p.since.Std().AddDate(0, 0, i)
 		bars[i] = bar{Label: day.Format("Jan"), Day: day.Day()}
 		if i < len(values) {
 			bars[i].N = values[i]

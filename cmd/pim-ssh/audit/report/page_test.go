@@ -21,8 +21,8 @@ var keep = flag.String("keep", "", "write the company's page to this file, to lo
 
 var december = time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 
-func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*months, string) {
-	m := newMonths("December 2026", december, 1)
+func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*period, string) {
+	m := newPeriod("December 2026", december, 1)
 	m.chain = d.Chain
 	follower := summary.NewFollower(d.Chain)
 	accesses := summary.NewAccesses(summary.Question{Since: m.since})

@@ -174,7 +174,7 @@ func (q eventfulQuarter) report(period string) string {
 	logs, err := reader.OpenCopy(q.T.Context(), config, q.Dir, os.DirFS(q.Dir))
 	q.check(err)
 
-	m := parseMonths(period)
+	m := parsePeriod(period)
 	m.chain = q.Chain
 	events := m.selection()
 	q.check(events.Open(q.T.Context(), logs))

@@ -152,7 +152,7 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 		"db1 lacks 1 detail, such as a recording.":                    {{Host: "db1", Code: "unrecorded", Grant: "g-1", From: start}},
 		"complete for 600 of 600 hosts.":                              {{Host: "db1", Grant: "g-still-open", From: start, VerifiedUpTo: start + hour}},
 	} {
-		m := newMonths("December 2026", december, 1)
+		m := newPeriod("December 2026", december, 1)
 		m.Now = m.until + hour
 		m.hosts["db1"] = &host{}
 		for n := range 599 {
@@ -167,7 +167,7 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 }
 
 func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
-	m := newMonths("December 2026", december, 1)
+	m := newPeriod("December 2026", december, 1)
 	m.Now = m.until
 	m.hosts["db1"] = &host{}
 	m.Verdict = verdict.Of(verdict.Reason{Host: "pool1", Code: reader.HostSilent, From: m.since, Until: m.since + 2*hour})
@@ -176,7 +176,7 @@ func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
 }
 
 func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
-	m := newMonths("December 2026", december, 1)
+	m := newPeriod("December 2026", december, 1)
 	m.hosts["db1"] = &host{}
 	m.Verdict = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: reader.EventsNotChecked})
 	m.noteGaps()

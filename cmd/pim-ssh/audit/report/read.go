@@ -11,18 +11,18 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-func (m *months) selection() reader.Selection {
-	return reader.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}, Late: true, NoCommands: true}
+func (p *period) selection() reader.Selection {
+	return reader.Selection{Question: summary.Question{Since: p.since.Add(-leadIn), Until: p.until}, Late: true, NoCommands: true}
 }
 
 // read reads the audit log for the report's period. It adds each event to the report's totals, and verifies the
 // period's grants.
-func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selection) error {
-	m.Now = env.Clock()
+func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selection) error {
+	p.Now = env.Clock()
 	progress := env.Term.Progress("reading the audit log", events.Basis().Size)
 	var done uint64
 	counted, err := events.EachVerified(ctx, func(e event.Event, row summary.Event) error {
-		m.add(e, row)
+		p.add(e, row)
 		if row.Index >= done+progressStep {
 			progress.Add(int(row.Index - done))
 			done = row.Index
@@ -33,20 +33,20 @@ func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 	if err != nil {
 		return err
 	}
-	if m.Events == 0 {
-		return cli.Missing("choose another --month or --quarter", "the audit log has no events in %s", m.Name)
+	if p.Events == 0 {
+		return cli.Missing("choose another --month or --quarter", "the audit log has no events in %s", p.Name)
 	}
 
-	if err := events.EachEarlierOf(m.undecidedLeavers(), m.followCredentials); err != nil {
+	if err := events.EachEarlierOf(p.undecidedLeavers(), p.followCredentials); err != nil {
 		return err
 	}
 
-	events.Since = m.since
+	events.Since = p.since
 	events.Late = false
-	if err := events.EachEarlierMode(m.noteFleet(events.Fleet()), m.noteMode); err != nil {
+	if err := events.EachEarlierMode(p.noteFleet(events.Fleet()), p.noteMode); err != nil {
 		return err
 	}
-	m.Span = audit.DescribePeriod(events.Covered(), time.UTC)
+	p.Span = audit.DescribePeriod(events.Covered(), time.UTC)
 	audit.TellPeriod(env, events.Covered())
 
 	answer, err := events.Answer(ctx, nil)
@@ -54,11 +54,11 @@ func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 		return err
 	}
 	for _, g := range answer.Grants {
-		m.addAccess(g.Access)
+		p.addAccess(g.Access)
 	}
-	m.Verdict = reader.Join(counted, answer.Verdict)
-	m.noteGaps()
-	m.Shown = audit.NewPageVerdict(events, m.Verdict, maxReasons)
+	p.Verdict = reader.Join(counted, answer.Verdict)
+	p.noteGaps()
+	p.Shown = audit.NewPageVerdict(events, p.Verdict, maxReasons)
 	return nil
 }
 

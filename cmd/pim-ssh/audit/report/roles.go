@@ -54,15 +54,15 @@ type request struct {
 	approvers []statement.Person
 }
 
-func (m *months) role(name statement.RoleName) *roleCounts {
-	if m.roles[name] == nil {
-		m.roles[name] = &roleCounts{Name: name, eligible: map[statement.Person]interval{}, uses: map[statement.Person]*use{}}
+func (p *period) role(name statement.RoleName) *roleCounts {
+	if p.roles[name] == nil {
+		p.roles[name] = &roleCounts{Name: name, eligible: map[statement.Person]interval{}, uses: map[statement.Person]*use{}}
 	}
-	return m.roles[name]
+	return p.roles[name]
 }
 
-func (m *months) useOf(user statement.Person, role statement.RoleName) *use {
-	u := getOrAdd(m.role(role).uses, user)
+func (p *period) useOf(user statement.Person, role statement.RoleName) *use {
+	u := getOrAdd(p.role(role).uses, user)
 	u.User = user
 	u.Role = role
 	return u
@@ -80,16 +80,16 @@ func appendNew[T comparable](list []T, values ...T) []T {
 
 // noteEligible notes who was eligible for each role while the policy revision doc was in effect. It considers only the
 // time between the start of the report's period and the "until" argument.
-func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
-	since := max(m.since, m.adopted)
+func (p *period) noteEligible(doc *policy.Document, until statement.Time) {
+	since := max(p.since, p.adopted)
 	for name, role := range doc.Roles {
-		r := m.role(name)
+		r := p.role(name)
 		r.since = cmp.Or(r.since, since)
 		r.givesRoot = r.givesRoot || lint.GivesRoot(role)
 		if rule := describeRole(role); rule != r.lastRule {
 			r.lastRule = rule
-			if m.adopted != 0 {
-				rule = "From " + date(m.adopted) + ": " + rule
+			if p.adopted != 0 {
+				rule = "From " + date(p.adopted) + ": " + rule
 			}
 			r.Rules = append(r.Rules, rule)
 		}
@@ -107,7 +107,7 @@ func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 			users := doc.Members([]policy.Name{e.Who})
 			if doc.IssuerOf(e.Who) != "" {
 				users = []statement.Person{statement.Person(e.Who)}
-				m.ByProvider = appendNew(m.ByProvider, users...)
+				p.ByProvider = appendNew(p.ByProvider, users...)
 			}
 			from := max(since, e.From)
 			for _, user := range users {
@@ -141,49 +141,49 @@ func describeRole(role policy.Role) string {
 	return fmt.Sprintf("Gives %s on %s for up to %s. Approval: %s.", requestview.WhatText(role), hosts, text.Duration(role.Longest), approval)
 }
 
-func (m *months) followRequests(ev event.Event, row summary.Event) {
+func (p *period) followRequests(ev event.Event, row summary.Event) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		m.revision = e.Revision
+		p.revision = e.Revision
 	case *event.RequestFiled:
-		m.requests[e.Request] = &request{at: row.At, why: row.Why}
-		m.revision = max(m.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
+		p.requests[e.Request] = &request{at: row.At, why: row.Why}
+		p.revision = max(p.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
 	// Add the user to the request's approvers, without checking whether they approved or denied it. That is harmless,
 	// because the list is used only if the request becomes a grant.
 	case *event.DecisionFiled:
-		filed := getOrAdd(m.requests, e.Request)
+		filed := getOrAdd(p.requests, e.Request)
 		filed.approvers = append(filed.approvers, e.Person)
 	}
 }
 
-func (m *months) countDecision(ev event.Event, row summary.Event) {
+func (p *period) countDecision(ev event.Event, row summary.Event) {
 	switch e := ev.(type) {
 	case *event.GrantOpened:
-		m.countGrant(e.Grant, row)
+		p.countGrant(e.Grant, row)
 	case *event.RequestDenied:
-		m.role(cmp.Or(row.Role, "unknown")).Denied++
+		p.role(cmp.Or(row.Role, "unknown")).Denied++
 	}
 }
 
-func (m *months) countGrant(g broker.Grant, row summary.Event) {
-	filed := getOrAdd(m.requests, row.Request)
-	delete(m.requests, row.Request)
+func (p *period) countGrant(g broker.Grant, row summary.Event) {
+	filed := getOrAdd(p.requests, row.Request)
+	delete(p.requests, row.Request)
 
-	role := m.role(row.Role)
+	role := p.role(row.Role)
 	role.Grants++
 	role.Hours[g.From.Std().Hour()]++
-	u := m.useOf(row.Person, row.Role)
+	u := p.useOf(row.Person, row.Role)
 	u.Grants++
 	u.Approvers = appendNew(u.Approvers, filed.approvers...)
-	gives := m.policy().Roles[row.Role]
+	gives := p.policy().Roles[row.Role]
 	if row.CommandAs != "" {
-		m.Single++
+		p.Single++
 		gives = gives.ForCommand(row.CommandAs)
 	}
 	if lint.GivesRoot(gives) {
-		m.WereRoot = appendNew(m.WereRoot, row.Person)
+		p.WereRoot = appendNew(p.WereRoot, row.Person)
 		if g.Alarm {
-			m.UnapprovedRoot = appendNew(m.UnapprovedRoot, row.Person)
+			p.UnapprovedRoot = appendNew(p.UnapprovedRoot, row.Person)
 		}
 	}
 	if !g.Alarm {
@@ -195,16 +195,16 @@ func (m *months) countGrant(g broker.Grant, row summary.Event) {
 	}
 
 	u.Unapproved++
-	m.unapprovedByDay[m.dayOf(row.At)]++
-	if m.policy().Roles[row.Role].Emergency {
-		m.Emergencies++
-		m.addUnapproved(string(g.ID), &incident{At: row.At, Who: string(row.Person),
+	p.unapprovedByDay[p.dayOf(row.At)]++
+	if p.policy().Roles[row.Role].Emergency {
+		p.Emergencies++
+		p.addUnapproved(string(g.ID), &incident{At: row.At, Who: string(row.Person),
 			Where: cli.ShortScope(row.Hosts, row.Labels), What: "emergency grant of " + string(row.Role) + ": " + filed.why})
 	}
 }
 
 // countUse counts sudo runs, and notes when each user last opened a session or ran a sudo command.
-func (m *months) countUse(row summary.Event) {
+func (p *period) countUse(row summary.Event) {
 	runs := 0
 	switch report := row.Report(); {
 	case report.What == statement.SessionOpened, summary.IsApprovedRun(report):
@@ -214,24 +214,24 @@ func (m *months) countUse(row summary.Event) {
 		if strings.HasPrefix(program, "(") {
 			program = report.Command
 		}
-		m.commands[program+" as "+string(report.Account)]++
+		p.commands[program+" as "+string(report.Account)]++
 		runs = 1
 	case report.What == statement.ReportsSummed && row.CommandAs == "":
 		runs = cmp.Or(report.Sum, &statement.Sum{}).Runs
-		m.Summed += runs
+		p.Summed += runs
 	default:
 		return
 	}
 
-	m.Ran += runs
+	p.Ran += runs
 	if row.Role == "" {
 		return
 	}
-	m.useOf(row.Person, row.Role).Ran += runs
+	p.useOf(row.Person, row.Role).Ran += runs
 	// Update the time of the user's last activity. Skip a report that only gives a total number of sudo runs, because
 	// its time is later than the runs themselves.
 	if row.Report().What != statement.ReportsSummed {
-		m.lastUsed[row.Person] = max(m.lastUsed[row.Person], row.When())
+		p.lastUsed[row.Person] = max(p.lastUsed[row.Person], row.When())
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 // that led to the period's first grants, and each host's latest reports.
 const leadIn = 2 * statement.Day
 
-// months accumulates the data for a report's period, which is one month or one quarter.
-type months struct {
+// period accumulates the data for a report's period, which is one month or one quarter.
+type period struct {
 	Name         string // "December 2026" or "Q4 2026"
 	Span         string // the period's start and end, as text
 	since, until statement.Time
@@ -82,9 +82,9 @@ type incident struct {
 	session          *session // nil unless the row is about a break-glass or console session
 }
 
-func newMonths(name string, start time.Time, count int) *months {
+func newPeriod(name string, start time.Time, count int) *period {
 	end := start.AddDate(0, count, 0)
-	return &months{
+	return &period{
 		Name:            name,
 		since:           statement.TimeOf(start),
 		until:           statement.TimeOf(end),
@@ -109,59 +109,59 @@ func getOrAdd[K comparable, V any](m map[K]*V, key K) *V {
 	return m[key]
 }
 
-func (m *months) policy() *policy.Document {
-	if doc, known := m.chain.At(m.revision); known {
+func (p *period) policy() *policy.Document {
+	if doc, known := p.chain.At(p.revision); known {
 		return doc
 	}
-	return m.chain.Current()
+	return p.chain.Current()
 }
 
-func (m *months) includes(at statement.Time) bool { return at >= m.since && at < m.until }
+func (p *period) includes(at statement.Time) bool { return at >= p.since && at < p.until }
 
 // end returns the last second of the period, or the current time if the period is not over yet.
-func (m *months) end() statement.Time { return min(m.until-1, max(m.Now, m.Last)) }
+func (p *period) end() statement.Time { return min(p.until-1, max(p.Now, p.Last)) }
 
-func (m *months) dayOf(at statement.Time) int { return int(at.Sub(m.since) / statement.Day) }
+func (p *period) dayOf(at statement.Time) int { return int(at.Sub(p.since) / statement.Day) }
 
 // closeDays extends standingByDay to cover all days before the given day. Each added day gets the current number of
 // standing privileges.
-func (m *months) closeDays(day int) {
-	for len(m.standingByDay) < day {
+func (p *period) closeDays(day int) {
+	for len(p.standingByDay) < day {
 		sum := 0
-		for _, h := range m.hosts {
+		for _, h := range p.hosts {
 			sum += len(h.privileges)
 		}
-		m.standingByDay = append(m.standingByDay, sum)
+		p.standingByDay = append(p.standingByDay, sum)
 	}
 }
 
 // add adds the next row of the audit log to the report. It also receives rows that were logged after the period,
 // because a host may report activity from the period days later.
-func (m *months) add(ev event.Event, row summary.Event) {
-	if row.At < m.until {
-		m.closeDays(m.dayOf(row.At))
-		m.followRequests(ev, row)
-		m.followHosts(ev, row)
-		m.followCredentials(ev, row)
+func (p *period) add(ev event.Event, row summary.Event) {
+	if row.At < p.until {
+		p.closeDays(p.dayOf(row.At))
+		p.followRequests(ev, row)
+		p.followHosts(ev, row)
+		p.followCredentials(ev, row)
 	}
-	if m.includes(row.At) {
-		m.Events++
-		m.Last = row.At
-		m.countDecision(ev, row)
-		m.noteOversight(ev, row)
+	if p.includes(row.At) {
+		p.Events++
+		p.Last = row.At
+		p.countDecision(ev, row)
+		p.noteOversight(ev, row)
 	}
-	if m.includes(row.When()) {
-		m.countUse(row)
+	if p.includes(row.When()) {
+		p.countUse(row)
 	}
 	// row.At is the brokers' time, and row.When() is the host's. Accept either, so that a wrong host clock cannot hide
 	// a session or a change.
-	if m.includes(row.At) || m.includes(row.When()) {
-		m.drills.Add(ev, row)
+	if p.includes(row.At) || p.includes(row.When()) {
+		p.drills.Add(ev, row)
 		switch report := row.Report(); report.What {
 		case statement.HostEntered:
-			m.beginSession(report, row)
+			p.beginSession(report, row)
 		case statement.ResidueFound:
-			m.residue = append(m.residue, row)
+			p.residue = append(p.residue, row)
 		}
 	}
 }
