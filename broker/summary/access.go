@@ -225,6 +225,7 @@ func (a *Access) Ending() string {
 // Accesses aggregates rows into one Access for each grant or break-glass session.
 type Accesses struct {
 	NoCommands bool // leave Access.Commands empty
+	Ungranted  bool // also list the requests that never became grants
 
 	q    Question
 	all  []*Access

@@ -31,6 +31,7 @@ type Selection struct {
 	Late    bool // makes the Each method include reports from the period that were logged after it
 
 	NoCommands   bool // makes the Grants method count sudo runs without listing them, to save memory
+	Ungranted    bool // makes the Grants method also list the requests that never became grants
 	groupReports int  // tests set it to override the constant groupReports
 
 	logs     *Logs
@@ -247,6 +248,7 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 	f := summary.NewFollower(s.chain)
 	sum := summary.NewAccesses(s.Question)
 	sum.NoCommands = s.NoCommands
+	sum.Ungranted = s.Ungranted
 	s.missing = newGrantFinder(s.Question)
 	if err := s.readAhead(p, func(e event.Event) {
 		row, _ := f.Row(e)
