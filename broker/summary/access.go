@@ -43,6 +43,10 @@ type Access struct {
 	Extends    broker.GrantID       `json:"extends,omitzero"`
 	Drill      string               `json:"drill,omitzero"` // for a break-glass session that was only a drill: who announced it, and when
 
+	RequestedAt statement.Time `json:"requested_at,omitzero"` // the time that the requester signed
+	MFA         MFA            `json:"mfa,omitzero"`          // the requester's; unknown for a break-glass session
+	Approvals   []Approval     `json:"approvals,omitempty"`   // a user whose approval expired may have several
+
 	// Command is set if the grant is for one command, and comes from the signed request. It is not a sudo run, so
 	// SudoRuns and Commands leave it out.
 	Command        string         `json:"command,omitzero"`
@@ -262,8 +266,15 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	}
 	a.Events = append(a.Events, row.Index)
 	switch e := ev.(type) {
+	case *event.RequestFiled:
+		a.RequestedAt = Body[statement.Request](e.Proof).Created
+		a.MFA = MFAOf(e, row)
 	case *event.DecisionFiled:
-		if e.Verdict == statement.Approve && !slices.Contains(a.Approvers, e.Person) {
+		if e.Verdict != statement.Approve {
+			break
+		}
+		a.Approvals = append(a.Approvals, Approval{e.Person, Body[statement.Decision](e.Proof).Created, MFAOf(e, row)})
+		if !slices.Contains(a.Approvers, e.Person) {
 			a.Approvers = append(a.Approvers, e.Person)
 		}
 	case *event.GrantOpened:

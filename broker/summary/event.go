@@ -57,6 +57,7 @@ type Event struct {
 
 	requested uint64 // the policy revision under which the request was signed
 	asker     *policy.SignIn
+	inForce   policy.Chain      // the policy when the event was logged; set by Follower.Row
 	report    *statement.Report // nil unless a host reported
 	missed    uint64            // how many of the host's reports before this one never arrived
 	place     int
