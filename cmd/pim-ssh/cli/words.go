@@ -66,6 +66,22 @@ func Fingerprints(keys []statement.Key) []string {
 	return out
 }
 
+// ParseLabels reads the values of --label.
+func ParseLabels(typed []string) (map[string]string, error) {
+	labels := map[string]string{}
+	for _, label := range typed {
+		key, value, ok := strings.Cut(label, "=")
+		if _, twice := labels[key]; !ok || twice {
+			return nil, Usage("--label tier=db", "invalid label %q: use KEY=VALUE, and give each key only once", label)
+		}
+		labels[key] = value
+	}
+	if err := statement.CheckLabels(labels); err != nil {
+		return nil, Usage("--label tier=db", "%v", err)
+	}
+	return labels, nil
+}
+
 // Labels writes labels as tier=db,zone=a.
 func Labels(labels map[string]string) string { return List(summary.Scope(nil, labels)) }
 

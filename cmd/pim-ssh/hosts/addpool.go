@@ -136,7 +136,7 @@ func (flags addFlags) wantedPool() (statement.PoolName, policy.Pool, error) {
 	}
 	pool.Networks = slices.Compact(slices.Sorted(slices.Values(pool.Networks)))
 
-	pool.Labels, err = parseLabels(flags.labels)
+	pool.Labels, err = cli.ParseLabels(flags.labels)
 	return name, pool, err
 }
 

@@ -74,7 +74,7 @@ func parseFilter(patterns, labels, states []string) (f filter, err error) {
 		f.states = append(f.states, stateFilters[at])
 	}
 
-	f.labels, err = parseLabels(labels)
+	f.labels, err = cli.ParseLabels(labels)
 	return f, err
 }
 

@@ -175,7 +175,7 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 	if err != nil {
 		return statement.HostToken{}, cli.Usage("a name such as db1", "%v", err)
 	}
-	labels, err := parseLabels(flags.labels)
+	labels, err := cli.ParseLabels(flags.labels)
 	if err != nil {
 		return statement.HostToken{}, err
 	}
@@ -188,22 +188,6 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 		addresses = []string{string(name)}
 	}
 	return statement.HostToken{Name: name, Labels: labels, Addresses: addresses}, nil
-}
-
-// parseLabels reads the values of --label.
-func parseLabels(typed []string) (map[string]string, error) {
-	labels := map[string]string{}
-	for _, label := range typed {
-		key, value, ok := strings.Cut(label, "=")
-		if _, twice := labels[key]; !ok || twice {
-			return nil, cli.Usage("--label tier=db", "invalid label %q: use KEY=VALUE, and give each key only once", label)
-		}
-		labels[key] = value
-	}
-	if err := statement.CheckLabels(labels); err != nil {
-		return nil, cli.Usage("--label tier=db", "%v", err)
-	}
-	return labels, nil
 }
 
 // signTokens gives each host token a new one-time key, signs all tokens with one signature, and returns the token
