@@ -74,7 +74,7 @@ func (c Claim) Verify(t Trust, isKnown bool) (Host, error) {
 	if err != nil {
 		return Host{}, err
 	}
-	return Host{c, labelsUnder(t.Chain, t.newest(), token), doubt}, nil
+	return Host{c, LabelsUnder(t.Chain, t.newest(), token), doubt}, nil
 }
 
 func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
@@ -136,8 +136,8 @@ func (c Claim) checkPool(t Trust, isKnown bool) (doubt, err error) {
 	return nil, err
 }
 
-// labelsUnder returns a host's labels under a revision. A host keeps its labels when its pool leaves the policy.
-func labelsUnder(c policy.Chain, revision uint64, token statement.HostToken) map[string]string {
+// LabelsUnder returns a host's labels under a revision. A host keeps its labels when its pool leaves the policy.
+func LabelsUnder(c policy.Chain, revision uint64, token statement.HostToken) map[string]string {
 	for doc := range c.Until(revision).Versions(1, policy.TopicPools) {
 		if _, hasPool := doc.Pools[token.Pool]; hasPool || token.Pool == "" {
 			return doc.LabelsOf(token.Name, token.Pool, token.Labels)

@@ -210,7 +210,7 @@ type Revisions struct {
 func (r Revisions) LastSelecting(c policy.Chain, g broker.Grant, token statement.HostToken) uint64 {
 	first := max(r.Requested, token.Policy.Revision)
 	return broker.LastSelecting(c.Until(max(first, r.Last)), first, g, token.Name, func(doc *policy.Document) map[string]string {
-		return labelsUnder(c, doc.Revision, token)
+		return LabelsUnder(c, doc.Revision, token)
 	})
 }
 
@@ -243,7 +243,7 @@ func (g Grant) CheckHost(h Host) error {
 		for _, span := range g.trust.Chain.Spans(first, policy.TopicRole(p.grant.Role), policy.TopicLabels(h.Name()), policy.TopicPools) {
 			doc, _ := g.trust.Chain.At(span.Last)
 			p.grant.Reach = doc.Roles[p.grant.Role].Hosts
-			host := broker.Host{Name: h.Name(), Labels: labelsUnder(g.trust.Chain, span.Last, token), Admitted: token.AdmittedAt()}
+			host := broker.Host{Name: h.Name(), Labels: LabelsUnder(g.trust.Chain, span.Last, token), Admitted: token.AdmittedAt()}
 			if err = CheckHost(p.grant, host); err == nil {
 				return nil
 			}

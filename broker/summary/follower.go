@@ -143,11 +143,31 @@ func (f *Follower) Selector(a *Access, first, last statement.Time) func(statemen
 	}
 }
 
+// AccessDuring returns an Access that has only the row's role, hosts and labels, and the given window.
+func (e Event) AccessDuring(from, until statement.Time) *Access {
+	return &Access{Role: e.Role, Hosts: e.Hosts, Labels: e.Labels, From: from, Until: until, requested: e.requested}
+}
+
+// LabelsDuring returns each set of labels that a host had from first to last, inclusive. It returns nil if the host was
+// not enrolled then.
+func (f *Follower) LabelsDuring(host statement.HostName, first, last statement.Time) (sets []map[string]string) {
+	for _, t := range f.Machines[host] {
+		if t.From > last || t.Until <= first {
+			continue
+		}
+		chain := f.chain.Until(max(1, f.RevisionAt(min(last, t.Until))))
+		for doc := range chain.Versions(f.RevisionAt(max(first, t.From)), policy.TopicLabels(host), policy.TopicPools) {
+			sets = append(sets, hostverify.LabelsUnder(chain, doc.Revision, t.Token))
+		}
+	}
+	return sets
+}
+
 // Fits reports whether the most recently read row matches q, ignoring q's period.
 func (f *Follower) Fits(q Question, row Event) bool {
 	onHost := q.Host == "" || slices.Contains(row.Hosts, q.Host)
 	if !onHost && len(row.Hosts) == 0 {
-		selects := f.Selector(&Access{Role: row.Role, Labels: row.Labels, requested: row.requested}, row.At, row.At)
+		selects := f.Selector(row.AccessDuring(row.At, row.At+1), row.At, row.At)
 		onHost = selects(q.Host)
 	}
 	isForeign := row.Request == "" && row.Entry == ""

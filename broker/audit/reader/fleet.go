@@ -24,6 +24,12 @@ func (s *Selection) Fleet() *summary.Follower {
 	return cmp.Or(s.fleet.history, summary.NewFollower(s.chain))
 }
 
+// ReadFleet is Fleet for a caller that needs the hosts before it calls EachVerified.
+func (s *Selection) ReadFleet() (*summary.Follower, error) {
+	err := s.members.readAll()
+	return s.members.all, err
+}
+
 // EachEarlierMode lets the caller find out whether hosts were enforcing or observing when the period began. A host
 // states its mode in each readiness report. So this method calls take, in order, with each verified readiness report
 // from before the period, except archived ones.

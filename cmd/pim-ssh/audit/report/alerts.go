@@ -77,7 +77,7 @@ func (p *period) addAlerts(all []alert.Alert) {
 
 	s.ByRule = map[policy.AlertRule]*alertCounts{}
 	for _, a := range all {
-		if !p.includes(a.At) {
+		if !p.includes(a.At) || !p.Scope.hasAlert(a) {
 			continue
 		}
 		s.Total.add(a)

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,51 +14,40 @@ import (
 
 // Command is pim-ssh audit report.
 func Command(env *cli.Env) *cobra.Command {
-	var month, quarter, dir, file string
+	var f flags
+	var dir, file string
 	var requireComplete bool
 	cmd := &cobra.Command{
 		Use:   "report",
-		Short: "write a monthly or quarterly report of privileged access as HTML",
+		Short: "write a report of privileged access as HTML, for an auditor",
 		Example: `  pim-ssh audit report
   pim-ssh audit report --month 2026-12 --out report.html
-  pim-ssh audit report --quarter 2026-Q4`,
+  pim-ssh audit report --quarter 2026-Q4
+  pim-ssh audit report --since 2025-12-15 --until 2026-12-15 --label tier=db`,
 		Args: cli.NoArgs("pim-ssh audit report --month 2026-12"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if month != "" && quarter != "" {
-				return cli.Usage("pim-ssh audit report --quarter "+quarter, "--month and --quarter cannot be combined")
+			p, err := f.period(env)
+			if err != nil {
+				return err
 			}
-			name := cmp.Or(month, quarter, env.Clock().Std().Format("2006-01"))
-			p := parsePeriod(name)
-			if p == nil || p.since > env.Clock() || p.since <= 0 {
-				return cli.Usage("--month 2026-12, or --quarter 2026-Q4", "%q is not a month or quarter that has begun", name)
-			}
-			if err := writeReport(cmd.Context(), env, p, dir, cmp.Or(file, "report-"+name+".html")); err != nil {
+			if err := writeReport(cmd.Context(), env, p, dir, cmp.Or(file, "report-"+p.file+".html")); err != nil {
 				return audit.TellFailure(env, err, audit.IfJSON(env, func(v verdict.Verdict) any { return map[string]any{"verdict": v} }))
 			}
 			return audit.VerdictError(p.Verdict, requireComplete)
 		},
 	}
 
-	cmd.Flags().StringVar(&month, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
-	cmd.Flags().StringVar(&quarter, "quarter", "", "the calendar `QUARTER` in UTC, such as 2026-Q4")
+	cmd.Flags().StringVar(&f.month, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
+	cmd.Flags().StringVar(&f.quarter, "quarter", "", "the calendar `QUARTER` in UTC, such as 2026-Q4")
+	cmd.Flags().StringVar(&f.since, "since", "", "start any other period at this `TIME`: 2025-12-15 (UTC) or 365d")
+	cmd.Flags().StringVar(&f.until, "until", "", "end that period just before this `TIME` (default: now)")
+	cmd.Flags().StringSliceVar(&f.hosts, "host", nil, "only this `HOST`; repeat it, or separate names with commas")
+	cmd.Flags().StringSliceVar(&f.labels, "label", nil, "only hosts that had the label `KEY=VALUE` in the period; repeatable")
 	audit.AddDirFlag(cmd, &dir)
 	audit.AddArchiveFlag(cmd, env)
 	audit.AddRequireCompleteFlag(cmd, &requireComplete)
 	cli.OutFlag(cmd, env, &file, "write the report to `FILE` (default: report-PERIOD.html)")
 	return cmd
-}
-
-// parsePeriod reads 2026-12 or 2026-Q4. It returns nil for anything else.
-func parsePeriod(text string) *period {
-	if start, err := time.Parse("2006-01", text); err == nil {
-		return newPeriod(start.Format("January 2006"), start, 1)
-	}
-	parsed, err := time.Parse("2006-Q1", strings.ToUpper(text)) // the layout's "1" parses the quarter's number as a month
-	quarter := int(parsed.Month())
-	if err != nil || quarter > 4 {
-		return nil
-	}
-	return newPeriod(parsed.Format("Q1 2006"), parsed.AddDate(0, 2*(quarter-1), 0), 3)
 }
 
 func writeReport(ctx context.Context, env *cli.Env, p *period, dir, file string) error {
@@ -70,6 +57,7 @@ func writeReport(ctx context.Context, env *cli.Env, p *period, dir, file string)
 		return err
 	}
 	p.chain = c.Chain()
+	p.Author = c.Person()
 	if err := p.read(ctx, env, &events); err != nil {
 		return err
 	}
@@ -90,7 +78,7 @@ func writeReport(ctx context.Context, env *cli.Env, p *period, dir, file string)
 	}
 	audit.TellVerdict(env, p.Verdict, "the report on "+p.Name, "--json lists them all")
 	if env.JSON() {
-		return env.Term.JSON(map[string]any{"file": file, "events": p.Events, "verdict": p.Verdict})
+		return env.Term.JSON(p.result(file))
 	}
 	env.Term.Result("%s", file)
 	return nil

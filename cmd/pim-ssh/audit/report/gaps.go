@@ -76,7 +76,7 @@ func (p *period) noteGaps() {
 
 		l := getOrAdd(byHost, r.Host)
 		l.Host = r.Host
-		l.isFormer = p.hosts[r.Host] == nil
+		l.isFormer = p.hosts[r.Host] == nil && p.Scope.hasHost(r.Host)
 		l.Reasons = append(l.Reasons, r)
 		if r.Code == reader.Restored && r.Host == "" {
 			p.noteRestore(r)

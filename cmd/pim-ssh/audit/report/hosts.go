@@ -85,7 +85,7 @@ func (p *period) noteFleet(f *summary.Follower) (unknown []statement.HostName) {
 	p.revision = max(p.revision, f.RevisionAt(p.until-1))
 	for name, terms := range f.Machines {
 		terms = slices.DeleteFunc(slices.Clone(terms), func(t hostverify.Term) bool { return t.From >= p.until || t.Until <= p.since })
-		if len(terms) == 0 {
+		if len(terms) == 0 || !p.Scope.hasHost(name) {
 			delete(p.hosts, name)
 			continue
 		}
@@ -116,7 +116,6 @@ func (p *page) addHosts() {
 	}
 	maxSilence := statement.Seconds(alert.Setting(p.policy(), policy.HostSilent).Threshold)
 
-	privileges := map[string]int{}
 	f := &p.Fleet
 	f.Count = len(p.hosts)
 	for _, name := range slices.Sorted(maps.Keys(p.hosts)) {
@@ -131,13 +130,13 @@ func (p *page) addHosts() {
 		p.countObserved(h, cmp.Or(h.Left, p.end()))
 		f.add(h)
 		for _, privilege := range h.privileges {
-			privileges[hostprivileges.Readable(privilege)]++
+			p.privileges[hostprivileges.Readable(privilege)]++
 			if hostprivileges.ParseItem(privilege).Kind == hostprivileges.KindUnknown {
 				f.PartlyScanned = appendNew(f.PartlyScanned, name)
 			}
 		}
 	}
-	p.Privileges = mostFrequent(privileges)
+	p.Privileges = mostFrequent(p.privileges)
 	slices.SortStableFunc(f.Exceptions, func(a, b *host) int { return b.concern - a.concern })
 }
 

@@ -45,7 +45,7 @@ func TestABlockOfTheWrongSubjectCutsNobodyOff(t *testing.T) {
 	log.Now += hour
 	blockSubject(log, "zoe@corp", "id-zoe")
 	_, page = pageOf(t, d, log)
-	wantText(t, page, "1</b> user cut off: zoe@corp (Dec 1, 01:00).", "!May still have access")
+	wantText(t, page, "1</b> user cut off: zoe@corp (2026-12-01 01:00).", "!May still have access")
 }
 
 func TestLeaversAreToldApartByTheirSubjects(t *testing.T) {
@@ -57,7 +57,7 @@ func TestLeaversAreToldApartByTheirSubjects(t *testing.T) {
 	log.Add(&event.SubjectUnblocked{Person: "dave", Proof: brokertest.Unsigned(lift)})
 
 	_, page := pageOf(t, d, log)
-	wantText(t, page, "cut off: xavier@corp (Dec 1, 00:00), yann@corp (Dec 1, 00:00).",
+	wantText(t, page, "cut off: xavier@corp (2026-12-01 00:00), yann@corp (2026-12-01 00:00).",
 		"<td>erin <td>still has access", "subject id-yann at corp blocked by dave")
 }
 
@@ -96,7 +96,7 @@ func TestLeaversAreListedWithTheTimeOfTheirCutOff(t *testing.T) {
 	})
 
 	_, page := pageOf(t, d, log)
-	wantText(t, page, `id="cut-off">1</b> user cut off: zoe (Dec 1, 00:01)`,
+	wantText(t, page, `id="cut-off">1</b> user cut off: zoe (2026-12-01 00:01)`,
 		"May still have access: xavier@corp (blocked a subject that nobody is known to have used), yann (removed, not blocked).",
 		"<td>back <td>still has access", "<td>lost <td>still has access",
 		"Used access afterwards: zoe.", "1 key blocked by dave: HR-1", `id="blocks">4<`)
@@ -117,7 +117,7 @@ func TestAUserWhoCanStillUseSSOIsNotCutOff(t *testing.T) {
 	subject := statement.SubjectBlock{Of: "erin", Issuer: "corp", Subject: "erins"}
 	log.Add(&event.SubjectBlocked{Person: "dave", Of: "erin", Proof: brokertest.Unsigned(subject)})
 	_, page = pageOf(t, d, log)
-	wantText(t, page, "cut off: erin (Dec 1, 01:00).")
+	wantText(t, page, "cut off: erin (2026-12-01 01:00).")
 }
 
 func givesErinASubject(t *testing.T) func(*policy.Document) {
@@ -142,7 +142,7 @@ func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
 	m.Verdict = verdict.Of(verdict.Reason{Code: reader.Restored, From: log.Now - hour, Until: log.Now + 20*hour})
 	m.noteGaps()
 	(&page{period: m}).addLeavers()
-	if got, want := m.leavers["zoe"].When(), "Dec 1, 20:00 or earlier"; got != want {
+	if got, want := m.leavers["zoe"].When(), "2026-12-01 20:00 or earlier"; got != want {
 		t.Errorf("zoe was cut off on %q, want %q", got, want)
 	}
 }
@@ -169,7 +169,7 @@ func TestARemovedUserMayStillBeInAnEligibleSSOGroup(t *testing.T) {
 		block := statement.SubjectBlock{Of: "zoe@corp", Issuer: "corp", Subject: "id-zoe"}
 		log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(block)})
 		_, page = pageOf(t, d, log)
-		wantText(t, page, "1</b> user cut off: zoe (Dec 1, 00:00).")
+		wantText(t, page, "1</b> user cut off: zoe (2026-12-01 00:00).")
 	}
 }
 

@@ -3,7 +3,9 @@ package report
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -15,10 +17,15 @@ import (
 
 // revision is one change of the policy.
 type revision struct {
-	At       statement.Time
-	Number   uint64
-	SignedBy string
-	Changes  []string
+	At       statement.Time `json:"at"`
+	Number   uint64         `json:"revision"`
+	SignedBy string         `json:"signed_by"`
+	Changes  []string       `json:"changes"`
+}
+
+// Shown returns the changes for the page. It leaves out the policy's new expiry date, which nearly every revision has.
+func (r revision) Shown() []string {
+	return slices.DeleteFunc(slices.Clone(r.Changes), func(line string) bool { return strings.HasPrefix(line, "the policy expires ") })
 }
 
 // maxChanges is the maximum number of changes that the report lists for one revision.
@@ -65,13 +72,16 @@ func describeReviewer(reviewer statement.Person, holders []statement.Person) str
 	return string(reviewer)
 }
 
-// addAccess adds a grant or session to the report. It also takes the approvers and the reviewer from a, because they
-// may have acted outside the report's period.
+// addAccess adds a grant or session to the report. It also takes the approvers, the MFA and the reviewer from a,
+// because their events may be outside the report's period.
 func (p *period) addAccess(a *summary.Access) {
 	p.Accesses = append(p.Accesses, a)
 	if a.Kind == summary.ByGrant {
 		u := p.useOf(a.Person, a.Role)
 		u.Approvers = appendNew(u.Approvers, a.Approvers...)
+	}
+	if _, isCounted := p.mfa[broker.GrantID(a.ID)]; isCounted {
+		p.mfa[broker.GrantID(a.ID)] = a.MFA
 	}
 	// A reinstalled host reuses session IDs. To be sure that this is the same session, also compare the index of its
 	// first event in the audit log.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
@@ -21,27 +23,28 @@ var pageText string
 // page is what report.html shows.
 type page struct {
 	*period
-	Head       statement.LogHead
-	Deployment statement.Hash
-	Revision   uint64
-	All        roleCounts
-	Roles      []*roleCounts // roles that give root come first, then the most used
-	Uses       []*use
-	Unreviewed int // number of emergency grants and sessions without a review
-	Changes    []*change
-	Leavers    []*leaver
-	CutOff     []string
-	NotCutOff  []string // users who were meant to lose access, but may still have it
-	UsedLate   []statement.Person
-	Fleet      fleet
+	Head                 statement.LogHead
+	Deployment           statement.Hash
+	DeploymentName       string
+	Revision             uint64
+	All                  roleCounts
+	Roles                []*roleCounts // roles that give root come first, then the most used
+	Uses                 []*use
+	Unreviewed           int // number of emergency grants and sessions without a review
+	WithMFA, UnprovenMFA int // grants whose request had MFA, and those of them that only brokers checked
+	Changes              []*change
+	Leavers              []*leaver
+	CutOff               []string
+	NotCutOff            []string // users who were meant to lose access, but may still have it
+	UsedLate             []statement.Person
+	Fleet                fleet
 
 	CouldRequest, CouldBeRoot []statement.Person
 
-	LongestWait             statement.Seconds
-	Commands, Privileges    []bar
-	Standing, WithoutAnswer []bar
-	Unused                  []unused
-	Idle, Eligible          int
+	LongestWait          statement.Seconds
+	Commands, Privileges []bar
+	Unused               []unused
+	Idle, Eligible       int
 }
 
 // bar is one bar of a chart. Percent is its length relative to the longest bar.
@@ -49,7 +52,6 @@ type bar struct {
 	Label   string
 	N       int
 	Percent int
-	Day     int // day of the month, in a daily chart
 }
 
 // unused lists the users who were eligible for a role but had no grant for it.
@@ -65,18 +67,26 @@ const (
 )
 
 func (p *period) render(to io.Writer, head statement.LogHead) error {
-	p.closeDays(p.dayOf(p.Last) + 1)
+	p.closeDays(p.dayOf(p.end()) + 1)
 	p.noteEligible(p.policy(), p.end()+1)
 	p.separateDrills()
 
 	whole := page{period: p, Head: head, Deployment: p.chain.Deployment(), Revision: p.policy().Revision,
-		Standing: p.dayBars(p.standingByDay), WithoutAnswer: p.dayBars(p.unapprovedByDay), Commands: mostFrequent(p.commands)}
+		DeploymentName: p.policy().Name, Commands: mostFrequent(p.commands)}
 	whole.addRoles()
 	whole.addEligible()
 	whole.addUnused()
 	whole.addChanges()
 	whole.addLeavers()
 	whole.addHosts()
+	for _, mfa := range p.mfa {
+		if mfa.Method != policy.NoFactor {
+			whole.WithMFA++
+			if !mfa.Proven {
+				whole.UnprovenMFA++
+			}
+		}
+	}
 	for _, one := range p.Unapproved {
 		if one.ReviewedBy == "" {
 			whole.Unreviewed++
@@ -85,7 +95,7 @@ func (p *period) render(to io.Writer, head statement.LogHead) error {
 
 	t, err := template.New("").Funcs(template.FuncMap{
 		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
-		"date": date, "count": text.Count, "about": roughly,
+		"date": date, "count": text.Count, "about": roughly, "brief": withoutFingerprints, "ending": ending,
 		"some": some[string], "users": some[statement.Person], "hosts": some[statement.HostName],
 		"names": func(people []statement.Person) string { return text.Join(people, ", ") },
 		"min":   func(a, b int) int { return min(a, b) },
@@ -96,7 +106,22 @@ func (p *period) render(to io.Writer, head statement.LogHead) error {
 	return t.Execute(to, &whole)
 }
 
-func date(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") }
+func date(at statement.Time) string { return at.Std().Format("2006-01-02 15:04") }
+
+var fingerprint = text.LazyRegexp(`(?:(?:the )?(pass)?key )?SHA256:[A-Za-z0-9+/]{43}`)
+
+func withoutFingerprints(line string) string {
+	return text.Printable(fingerprint().ReplaceAllString(line, "a ${1}key"))
+}
+
+// ending says how an access ended, without the time, which has its own column.
+func ending(a summary.Access) string {
+	if a.State == string(broker.PhaseLapsed) {
+		return "expired"
+	}
+	a.Until = a.EndedAt
+	return text.Printable(a.Ending())
+}
 
 func some[T ~string](names []T) string { return text.Printable(summary.Some(names, ", ")) }
 
@@ -114,19 +139,6 @@ func roughly(d statement.Seconds) string {
 
 // percent rounds up, so that a tiny share still gets a visible bar.
 func percent[T ~int | ~int64](n, of T) int { return int((100*n + max(of, 1) - 1) / max(of, 1)) }
-
-func (p *period) dayBars(values []int) []bar {
-	bars := make([]bar, len(p.unapprovedByDay))
-	for i := range bars {
-		day := p.since.Std().AddDate(0, 0, i)
-		bars[i] = bar{Label: day.Format("Jan"), Day: day.Day()}
-		if i < len(values) {
-			bars[i].N = values[i]
-			bars[i].Percent = percent(values[i], slices.Max(values))
-		}
-	}
-	return bars
-}
 
 func mostFrequent(counts map[string]int) []bar {
 	names := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
@@ -170,7 +182,7 @@ func (p *page) addRoles() {
 func (p *page) addEligible() {
 	givesRoot := map[statement.Person]bool{}
 	for _, r := range p.Roles {
-		for name := range r.eligible {
+		for name := range r.Eligible {
 			givesRoot[name] = givesRoot[name] || r.givesRoot
 		}
 	}
@@ -185,16 +197,15 @@ func (p *page) addEligible() {
 	slices.Sort(p.ByProvider)
 }
 
-// EligibleFor lists who could request a role at some time in the period.
-func (p *page) EligibleFor(r *roleCounts) (names []statement.Person) {
-	for _, name := range slices.Sorted(maps.Keys(r.eligible)) {
-		eligible := r.eligible[name]
+// Holders lists who had a right for a role, with dates for those who did not have it for the whole period.
+func (p *page) Holders(r *roleCounts, right tenures) (names []statement.Person) {
+	for _, name := range slices.Sorted(maps.Keys(right)) {
 		var limits []string
-		if eligible.from > r.since {
-			limits = append(limits, eligible.from.Std().Format("from Jan 2"))
+		if from := right[name].from; from > r.since {
+			limits = append(limits, from.Std().Format("from 2006-01-02"))
 		}
-		if eligible.until <= p.end() {
-			limits = append(limits, eligible.until.Std().Format("until Jan 2"))
+		if until := right[name].until; until <= p.end() {
+			limits = append(limits, until.Std().Format("until 2006-01-02"))
 		}
 		if len(limits) > 0 {
 			name += statement.Person(" (" + strings.Join(limits, " ") + ")")
@@ -207,7 +218,7 @@ func (p *page) EligibleFor(r *roleCounts) (names []statement.Person) {
 func (p *page) addUnused() {
 	doc := p.policy()
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
-		if doc.Roles[name].Emergency {
+		if doc.Roles[name].Emergency || !p.Scope.hasRole(doc.Roles[name]) {
 			continue
 		}
 		eligible := doc.EligiblePeople(name, p.Last)
@@ -223,7 +234,7 @@ func (p *page) addUnused() {
 
 // Period returns the flags that select the period.
 func (p *page) Period() string {
-	return p.since.Std().Format("--since 2006-01") + p.until.Std().Format(" --until 2006-01")
+	return strings.ReplaceAll("--since "+p.since.String()+" --until "+p.until.String(), "T00:00:00Z", "")
 }
 
 // StandingAtEnd returns the number of standing privileges that hosts last reported.
@@ -231,9 +242,6 @@ func (p *page) StandingAtEnd() int { return p.standingByDay[len(p.standingByDay)
 
 // Admins returns the permanent admins.
 func (p *page) Admins() []standing.Admins { return standing.PermanentAdmins(p.policy()) }
-
-// Busiest returns the number of grants in the busiest hour of the day.
-func (r *roleCounts) Busiest() int { return slices.Max(r.Hours[:]) }
 
 // Wait returns a percentile of the time that users waited from request to grant. For example, Wait(50) is the median.
 // It uses the nearest-rank method.

@@ -22,7 +22,7 @@ var keep = flag.String("keep", "", "write the company's page to this file, to lo
 var december = time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 
 func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*period, string) {
-	m := newPeriod("December 2026", december, 1)
+	m := calendarPeriod("December 2026", december, 1)
 	m.chain = d.Chain
 	follower := summary.NewFollower(d.Chain)
 	accesses := summary.NewAccesses(summary.Question{Since: m.since})
@@ -61,14 +61,15 @@ func TestFiguresOfAMonth(t *testing.T) {
 	log.Report("db1", statement.Report{What: statement.HostPrivileges, Items: []string{"key: a: x"}})
 	log.Open(log.Ask("alice", "web-deploy", "web1", "", "work"))
 	m, page := pageOf(t, d, log)
-	for _, want := range []string{`id="grants">21<`, "these are 10m and 19m", `title="0 h: 10"`,
+	for _, want := range []string{`id="grants">21<`, "these are 10m and 19m",
 		`id="approved">20</b>, by bob`, `db-admin<td class="n">1 of 2`, `"names">erin<`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
 		}
 	}
-	if got := fmt.Sprint(m.standingByDay, m.unapprovedByDay[:4]); got != "[2 2 1] [0 0 1 0]" {
-		t.Errorf("by day: %s", got)
+	r := m.result("")
+	if got := fmt.Sprint(r.StandingByDay, r.UnapprovedByDay, r.GrantsByHour["db-admin"][0]); got != "[2 2 1] [0 0 1] 10" {
+		t.Errorf("by day and hour: %s", got)
 	}
 }
 

@@ -1,8 +1,6 @@
 package report
 
 import (
-	"time"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/drill"
 	"pim-ssh/broker/audit/verdict"
@@ -17,11 +15,14 @@ import (
 // that led to the period's first grants, and each host's latest reports.
 const leadIn = 2 * statement.Day
 
-// period accumulates the data for a report's period, which is one month or one quarter.
+// period accumulates the data for a report's period.
 type period struct {
-	Name         string // "December 2026" or "Q4 2026"
+	Name         string // "December 2026", "Q4 2026" or "2026-03-15 to 2027-03-14"
 	Span         string // the period's start and end, as text
+	file         string // the name's short form, for the default file name
 	since, until statement.Time
+	Scope        *scope
+	Author       statement.Person // who ran the report
 	Now          statement.Time
 	chain        policy.Chain
 	revision     uint64         // number of the newest policy revision that the events so far refer to
@@ -59,19 +60,21 @@ type period struct {
 	roles    map[statement.RoleName]*roleCounts
 	requests map[broker.RequestID]*request // each request is kept until its grant opens
 	// incidents indexes the Unapproved list by grant or session ID, so that a review can be matched to its incident.
-	incidents map[string]*incident
-	commands  map[string]int
-	hosts     map[statement.HostName]*host
-	leavers   map[statement.Person]*leaver
-	lastUsed  map[statement.Person]statement.Time
-	residue   []summary.Event
-	drills    *drill.Finder
+	incidents  map[string]*incident
+	mfa        map[broker.GrantID]summary.MFA // for each grant that was opened in the period
+	privileges map[string]int                 // how many hosts last reported each standing privilege
+	commands   map[string]int
+	hosts      map[statement.HostName]*host
+	leavers    map[statement.Person]*leaver
+	lastUsed   map[statement.Person]statement.Time
+	residue    []summary.Event
+	drills     *drill.Finder
 
 	credentials map[credential]*credentialUse
 	subjects    map[statement.Person][]credential // the SSO subjects that each user has signed with
 
 	standingByDay   []int // number of standing privileges at the end of each day so far
-	unapprovedByDay []int
+	unapprovedByDay map[int]int
 }
 
 // incident is one row in a table of the report, such as an emergency grant, a session or a review.
@@ -82,15 +85,16 @@ type incident struct {
 	session          *session // nil unless the row is about a break-glass or console session
 }
 
-func newPeriod(name string, start time.Time, count int) *period {
-	end := start.AddDate(0, count, 0)
+func newPeriod(name string, since, until statement.Time) *period {
 	return &period{
 		Name:            name,
-		since:           statement.TimeOf(start),
-		until:           statement.TimeOf(end),
+		since:           since,
+		until:           until,
 		roles:           map[statement.RoleName]*roleCounts{},
 		requests:        map[broker.RequestID]*request{},
 		incidents:       map[string]*incident{},
+		mfa:             map[broker.GrantID]summary.MFA{},
+		privileges:      map[string]int{},
 		commands:        map[string]int{},
 		hosts:           map[statement.HostName]*host{},
 		leavers:         map[statement.Person]*leaver{},
@@ -98,7 +102,7 @@ func newPeriod(name string, start time.Time, count int) *period {
 		credentials:     map[credential]*credentialUse{},
 		subjects:        map[statement.Person][]credential{},
 		drills:          drill.NewFinder(),
-		unapprovedByDay: make([]int, end.Sub(start)/statement.Day.Std()),
+		unapprovedByDay: map[int]int{},
 	}
 }
 
@@ -141,12 +145,20 @@ func (p *period) add(ev event.Event, row summary.Event) {
 	if row.At < p.until {
 		p.closeDays(p.dayOf(row.At))
 		p.followRequests(ev, row)
-		p.followHosts(ev, row)
 		p.followCredentials(ev, row)
 	}
 	if p.includes(row.At) {
 		p.Events++
 		p.Last = row.At
+	}
+	if !p.Scope.hasRow(ev, row) {
+		return
+	}
+
+	if row.At < p.until {
+		p.followHosts(ev, row)
+	}
+	if p.includes(row.At) {
 		p.countDecision(ev, row)
 		p.noteOversight(ev, row)
 	}

@@ -3,7 +3,6 @@ package report
 import (
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"testing"
@@ -23,7 +22,6 @@ import (
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 var sample = flag.String("sample", "", "write the report of a quarter with 600 hosts to this `file`, to look at it")
@@ -166,24 +164,33 @@ func (q eventfulQuarter) check(err error) {
 	}
 }
 
-// report reads the log as audit report does.
-func (q eventfulQuarter) report(period string) string {
-	env := &cli.Env{Now: time.Now, Term: term.New(io.Discard, io.Discard, term.Options{})}
+// report returns the page for a month or a quarter.
+func (q eventfulQuarter) report(name string) string {
+	_, page := q.reportFor(flags{month: name})
+	return page
+}
+
+// reportFor reads the log as audit report does.
+func (q eventfulQuarter) reportFor(f flags) (*period, string) {
+	env := envAt(time.Now())
 	config := reader.Config{Chain: func() policy.Chain { return q.Chain }, Checkpoints: q.T.TempDir(), Getenv: os.Getenv, Now: time.Now,
 		Warn: q.T.Logf, Progress: func(task string, total uint64) reader.Progress { return env.Term.Progress(task, total) }}
 	logs, err := reader.OpenCopy(q.T.Context(), config, q.Dir, os.DirFS(q.Dir))
 	q.check(err)
 
-	m := parsePeriod(period)
+	m, err := f.period(env)
+	q.check(err)
 	m.chain = q.Chain
 	events := m.selection()
 	q.check(events.Open(q.T.Context(), logs))
 	q.check(m.read(q.T.Context(), env, &events))
-	m.addAlerts(q.detect())
+	if q.detector != nil {
+		m.addAlerts(q.detect())
+	}
 
 	var page strings.Builder
 	q.check(m.render(&page, events.Basis().LogHead))
-	return page.String()
+	return m, page.String()
 }
 
 func TestTheFirstPageAnswersAnAuditorsQuestions(t *testing.T) {
@@ -231,5 +238,5 @@ func TestABlockFromAnEarlierMonthCountsForARemovedUser(t *testing.T) {
 	q.Write()
 
 	page := q.report(q.Start.Add(40 * statement.Day).Std().Format("2006-01"))
-	wantText(t, page, "cut off: zoe ("+q.Start.Add(3*statement.Day).Std().Format("Jan 2,"), "!not blocked")
+	wantText(t, page, "cut off: zoe ("+q.Start.Add(3*statement.Day).Std().Format(time.DateOnly), "!not blocked")
 }

@@ -34,7 +34,7 @@ func TestEveryoneWhoWasEligibleInThePeriodIsListed(t *testing.T) {
 	revise(d, log, func(doc *policy.Document) { setEligible(doc, "alice", "yann") })
 
 	_, page := pageOf(t, d, log)
-	wantText(t, page, "Eligible:</b> alice, yann (from Dec 2), zoe (until Dec 2)<", `id="revisions">1<`,
+	wantText(t, page, "Eligible:</b> alice, yann (from 2026-12-02), zoe (until 2026-12-02)<", `id="revisions">1<`,
 		"Limited eligibility: late from 2027-01-10")
 }
 
@@ -71,9 +71,9 @@ func TestEachHostIsListedWithItsMode(t *testing.T) {
 
 	_, page := pageOf(t, d, log)
 	wantText(t, page, `id="enforcing">2</b> of <b id="hosts">6<`, `id="observing">1<`, `id="silent">2<`, `id="removed">2</b> (gone, wiped)`,
-		"Removed on Dec 3, 03:00. Enrolled again.",
-		"<td>quiet <td>enforcing as last reported on Nov 30, 23:00", "<td>wiped <td>unknown", "!<td>earlier",
-		"<td>paused <td>enforcing\n<td>Stopped enforcing on Dec 3, 00:00. Did not enforce for 3 hours.", `"names">fine<`)
+		"Removed on 2026-12-03 03:00. Enrolled again.",
+		"<td>quiet <td>enforcing as last reported on 2026-11-30 23:00", "<td>wiped <td>unknown", "!<td>earlier",
+		"<td>paused <td>enforcing\n<td>Stopped enforcing on 2026-12-03 00:00. Did not enforce for 3 hours.", `"names">fine<`)
 }
 
 func TestAChangeIsOneRowThatNamesRootFirst(t *testing.T) {
@@ -152,7 +152,7 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 		"db1 lacks 1 detail, such as a recording.":                    {{Host: "db1", Code: "unrecorded", Grant: "g-1", From: start}},
 		"complete for 600 of 600 hosts.":                              {{Host: "db1", Grant: "g-still-open", From: start, VerifiedUpTo: start + hour}},
 	} {
-		m := newPeriod("December 2026", december, 1)
+		m := calendarPeriod("December 2026", december, 1)
 		m.Now = m.until + hour
 		m.hosts["db1"] = &host{}
 		for n := range 599 {
@@ -167,7 +167,7 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 }
 
 func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
-	m := newPeriod("December 2026", december, 1)
+	m := calendarPeriod("December 2026", december, 1)
 	m.Now = m.until
 	m.hosts["db1"] = &host{}
 	m.Verdict = verdict.Of(verdict.Reason{Host: "pool1", Code: reader.HostSilent, From: m.since, Until: m.since + 2*hour})
@@ -176,7 +176,7 @@ func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
 }
 
 func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
-	m := newPeriod("December 2026", december, 1)
+	m := calendarPeriod("December 2026", december, 1)
 	m.hosts["db1"] = &host{}
 	m.Verdict = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: reader.EventsNotChecked})
 	m.noteGaps()
@@ -196,7 +196,7 @@ func TestRootWithoutApprovalIsNamedWithItsStart(t *testing.T) {
 	log.Open(log.Ask("alice", "root", "db1", "", "work"))
 
 	_, page := pageOf(t, d, log)
-	wantText(t, page, "Full root without approval: alice.", "From Dec 1, 01:00: Gives full root")
+	wantText(t, page, "Full root without approval: alice.", "From 2026-12-01 01:00: Gives full root")
 }
 
 func TestASessionOfAnotherMonthIsListedButNotCounted(t *testing.T) {

@@ -12,13 +12,23 @@ import (
 )
 
 func (p *period) selection() reader.Selection {
-	return reader.Selection{Question: summary.Question{Since: p.since.Add(-leadIn), Until: p.until}, Late: true, NoCommands: true}
+	return reader.Selection{Question: summary.Question{Since: max(1, p.since.Add(-leadIn)), Until: p.until}, Late: true, NoCommands: true}
 }
 
 // read reads the audit log for the report's period. It adds each event to the report's totals, and verifies the
 // period's grants.
 func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selection) error {
 	p.Now = env.Clock()
+	if p.Scope != nil {
+		fleet, err := events.ReadFleet()
+		if err == nil {
+			err = p.Scope.findHosts(fleet, p.since, p.until-1)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
 	progress := env.Term.Progress("reading the audit log", events.Basis().Size)
 	var done uint64
 	counted, err := events.EachVerified(ctx, func(e event.Event, row summary.Event) error {
@@ -34,7 +44,7 @@ func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 		return err
 	}
 	if p.Events == 0 {
-		return cli.Missing("choose another --month or --quarter", "the audit log has no events in %s", p.Name)
+		return cli.Missing("choose another --month, --quarter or --since", "the audit log has no events in %s", p.Name)
 	}
 
 	if err := events.EachEarlierOf(p.undecidedLeavers(), p.followCredentials); err != nil {
@@ -54,9 +64,11 @@ func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 		return err
 	}
 	for _, g := range answer.Grants {
-		p.addAccess(g.Access)
+		if p.Scope.keep(g.Access) {
+			p.addAccess(g.Access)
+		}
 	}
-	p.Verdict = reader.Join(counted, answer.Verdict)
+	p.Verdict = p.Scope.narrow(reader.Join(counted, answer.Verdict))
 	p.noteGaps()
 	p.Shown = audit.NewPageVerdict(events, p.Verdict, maxReasons)
 	return nil

@@ -26,19 +26,26 @@ type roleCounts struct {
 	Hours                    [24]int
 	// Rules has a description of each version of the role in the period: the access that it gave, and the approvals
 	// that it required.
-	Rules        []string
-	CouldApprove []statement.Person
+	Rules                  []string
+	Eligible, CouldApprove tenures
 
 	givesRoot bool
 	lastRule  string
 	since     statement.Time // the start of the period, or when the role was added
-	// eligible says when each user, directory group or workload identity was first and last eligible in the period.
-	eligible map[statement.Person]interval
-	uses     map[statement.Person]*use
-	waits    []statement.Seconds
+	uses      map[statement.Person]*use
+	waits     []statement.Seconds
 }
 
+// tenures says when each user, directory group or workload identity first and last had a right in the period.
+type tenures map[statement.Person]interval
+
 type interval struct{ from, until statement.Time }
+
+func (t tenures) add(users []statement.Person, from, until statement.Time) {
+	for _, user := range users {
+		t[user] = interval{min(cmp.Or(t[user].from, from), from), max(t[user].until, until)}
+	}
+}
 
 // use is one user's use of one role.
 type use struct {
@@ -51,12 +58,13 @@ type use struct {
 type request struct {
 	at        statement.Time
 	why       string
+	mfa       summary.MFA
 	approvers []statement.Person
 }
 
 func (p *period) role(name statement.RoleName) *roleCounts {
 	if p.roles[name] == nil {
-		p.roles[name] = &roleCounts{Name: name, eligible: map[statement.Person]interval{}, uses: map[statement.Person]*use{}}
+		p.roles[name] = &roleCounts{Name: name, Eligible: tenures{}, CouldApprove: tenures{}, uses: map[statement.Person]*use{}}
 	}
 	return p.roles[name]
 }
@@ -83,6 +91,9 @@ func appendNew[T comparable](list []T, values ...T) []T {
 func (p *period) noteEligible(doc *policy.Document, until statement.Time) {
 	since := max(p.since, p.adopted)
 	for name, role := range doc.Roles {
+		if !p.Scope.hasRole(role) {
+			continue
+		}
 		r := p.role(name)
 		r.since = cmp.Or(r.since, since)
 		r.givesRoot = r.givesRoot || lint.GivesRoot(role)
@@ -93,7 +104,7 @@ func (p *period) noteEligible(doc *policy.Document, until statement.Time) {
 			}
 			r.Rules = append(r.Rules, rule)
 		}
-		r.CouldApprove = appendNew(r.CouldApprove, doc.Members(role.ApproverNames())...)
+		r.CouldApprove.add(doc.Members(role.ApproverNames()), since, until)
 
 		all := slices.Concat(role.Dated, role.Active)
 		for _, who := range role.Eligible {
@@ -109,11 +120,7 @@ func (p *period) noteEligible(doc *policy.Document, until statement.Time) {
 				users = []statement.Person{statement.Person(e.Who)}
 				p.ByProvider = appendNew(p.ByProvider, users...)
 			}
-			from := max(since, e.From)
-			for _, user := range users {
-				known := r.eligible[user]
-				r.eligible[user] = interval{min(cmp.Or(known.from, from), from), max(known.until, min(end, until))}
-			}
+			r.Eligible.add(users, max(since, e.From), min(end, until))
 		}
 	}
 }
@@ -131,14 +138,34 @@ func describeRole(role policy.Role) string {
 		approval += " (emergency role, reviewed afterwards)"
 	}
 	for _, e := range role.Active {
-		approval += "; approved in advance for " + string(e.Who)
+		approval += "; approved in advance, and without MFA, for " + string(e.Who)
 	}
 
 	hosts := cmp.Or(policyfile.ShortSelector(role.Hosts), summary.AdminScope)
 	for _, e := range role.Dated {
 		approval += ". Limited eligibility: " + e.String()
 	}
-	return fmt.Sprintf("Gives %s on %s for up to %s. Approval: %s.", requestview.WhatText(role), hosts, text.Duration(role.Longest), approval)
+	return fmt.Sprintf("Gives %s on %s for up to %s. Approval: %s. %s", requestview.WhatText(role), hosts, text.Duration(role.Longest),
+		approval, describeControls(role))
+}
+
+func describeControls(role policy.Role) string {
+	request := summary.RequiredMFA(role.Factors.Ask).String()
+	if role.NeedsTouch() && role.Factors.Ask == policy.NoFactor {
+		request = summary.RequiredMFA(policy.SecurityKeyTouch).String() + ", except for workload identities"
+	}
+	controls := "MFA to request: " + request
+	if !role.NeedsNoApproval() {
+		controls += "; to approve: " + summary.RequiredMFA(role.Factors.Approve).String()
+	}
+	if role.Ticket != "" {
+		controls += ". Needs a ticket"
+	}
+	return controls + map[policy.Record]string{
+		policy.RecordNone:     ". Not recorded.",
+		policy.RecordOn:       ". Recorded.",
+		policy.RecordRequired: ". Recorded, and refused if that fails.",
+	}[role.Record]
 }
 
 func (p *period) followRequests(ev event.Event, row summary.Event) {
@@ -146,7 +173,7 @@ func (p *period) followRequests(ev event.Event, row summary.Event) {
 	case *event.PolicyAdopted:
 		p.revision = e.Revision
 	case *event.RequestFiled:
-		p.requests[e.Request] = &request{at: row.At, why: row.Why}
+		p.requests[e.Request] = &request{at: row.At, why: row.Why, mfa: summary.MFAOf(ev, row)}
 		p.revision = max(p.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
 	// Add the user to the request's approvers, without checking whether they approved or denied it. That is harmless,
 	// because the list is used only if the request becomes a grant.
@@ -171,6 +198,7 @@ func (p *period) countGrant(g broker.Grant, row summary.Event) {
 
 	role := p.role(row.Role)
 	role.Grants++
+	p.mfa[g.ID] = filed.mfa
 	role.Hours[g.From.Std().Hour()]++
 	u := p.useOf(row.Person, row.Role)
 	u.Grants++
