@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -113,9 +114,9 @@ func formatOfOut(cmd *cobra.Command, chosen string, formats ...string) string {
 	return extension
 }
 
-func parsePast(text string, now statement.Time) (statement.Time, error) {
+func parsePast(typed string, now statement.Time) (statement.Time, error) {
 	midnight := now - now%statement.Time(statement.Day)
-	switch text {
+	switch typed {
 	case "":
 		return 0, nil
 	case "today":
@@ -126,17 +127,17 @@ func parsePast(text string, now statement.Time) (statement.Time, error) {
 
 	for days := range statement.Seconds(7) {
 		day := midnight.Add(-days * statement.Day)
-		if cli.IsWeekday(text, day.Std().UTC()) {
+		if cli.IsWeekday(typed, day.Std().UTC()) {
 			return day, nil
 		}
 	}
 	for _, layout := range []string{time.RFC3339, time.DateOnly, "2006-01"} {
-		if t, err := time.Parse(layout, text); err == nil {
+		if t, err := time.Parse(layout, typed); err == nil {
 			return max(1, statement.TimeOf(t)), nil
 		}
 	}
-	if ago, err := cli.ParseDuration(text); err == nil {
+	if ago, ok := text.ParseDuration(typed); ok && ago > 0 {
 		return max(1, now.Add(-ago)), nil
 	}
-	return 0, cli.Usage("use a time such as 2026-12-01, 2026-12-01T08:00:00Z, yesterday, monday or 7d", "%q is not a valid time", text)
+	return 0, cli.Usage("use a time such as 2026-12-01, 2026-12-01T08:00:00Z, yesterday, monday or 7d", "%q is not a valid time", typed)
 }
