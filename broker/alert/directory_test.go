@@ -1,10 +1,12 @@
 package alert
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -57,5 +59,44 @@ func TestAYearlyReviewListsTheSSOUsersOfTheWholeYear(t *testing.T) {
 	}
 	if got := r.detector.SSOUsers("no-such-role", r.Now); got != nil {
 		t.Errorf("an unknown role has the users %+v", got)
+	}
+}
+
+func TestARoundCoversSSOUsersFromRules10(t *testing.T) {
+	for rules, want := range map[int][]string{
+		9:  {"yann@corp: zoe@corp:", "yann@corp: zoe@corp:", "yann@corp: zoe@corp:"},
+		10: {"yann@corp:open zoe@corp:open", "yann@corp: zoe@corp:remove", "yann@corp:open zoe@corp:remove"},
+	} {
+		r := newDirectoryRecord(t).underRules(rules)
+		r.revise(changeRole("db-admin", func(role *policy.Role) {
+			role.Review = &policy.EligibilityReview{Every: 30 * day, Within: 7 * day, By: role.Review.By, SilenceRemoves: true}
+		}))
+		var got []string
+		look := func() {
+			r.alerts(policy.EligibilityDue)
+			var outcomes []string
+			for _, e := range r.detector.SSOUsers("db-admin", r.Now) {
+				outcomes = append(outcomes, string(e.Person)+":"+string(e.Outcome))
+			}
+			got = append(got, strings.Join(outcomes, " "))
+		}
+		for _, user := range []statement.Person{"yann@corp", "zoe@corp"} {
+			r.Open(r.Ask(user, "db-admin", "db1", office, "work"), "lena@corp")
+		}
+		look()
+		r.Add(&event.EligibilityReviewed{Person: "bob",
+			Proof: brokertest.Unsigned(statement.Attestation{Role: "db-admin", People: []statement.Person{"zoe@corp"}})})
+		r.Now += 10 * day // after the deadline
+		look()
+		r.Now += 21 * day // in the next round
+		look()
+		if !slices.Equal(got, want) {
+			t.Errorf("rules %d: got %q, want %q", rules, got, want)
+		}
+
+		all := r.alerts(policy.EligibilityDue)
+		if text := all[len(all)-1].Summary().What; strings.Contains(text, "users not yet reviewed: 1") != (rules == 10) {
+			t.Errorf("rules %d: the alert says %s", rules, text)
+		}
 	}
 }

@@ -92,9 +92,12 @@ func (d *Detector) updateEligibility() {
 		}
 		for person, use := range role.People {
 			if _, is := slices.BinarySearch(eligible, person); !is {
+				// An answer about a member of an SSO group does not depend on whom the policy lists.
+				if use.Eligible != 0 || d.Rules < feature.SSOReviews {
+					use.Answer = nil
+				}
 				use.Eligible = 0
 				use.Unused = false
-				use.Answer = nil
 			}
 		}
 	}
@@ -112,18 +115,10 @@ func (d *Detector) roundStart(name statement.RoleName, now statement.Time) state
 func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []Eligibility {
 	var all []Eligibility
 	role := d.doc.Roles[name]
-	period := d.duration(policy.UnusedRole)
-	if role.Review != nil {
-		period = role.Review.Every
-	}
-
 	for _, person := range d.doc.EligiblePeople(name, max(now, d.Now)) {
 		use := cmp.Or(d.Roles[name].People[person], &use{})
 		e := Eligibility{Role: name, Person: person, Since: use.Eligible, Grants: use.Grants, LastUsed: use.Last,
-			LastBackup: use.LastBackup, Recommended: Keep}
-		if now.Sub(max(use.Eligible, use.Last)) >= period && !role.Emergency {
-			e.Recommended = Remove
-		}
+			LastBackup: use.LastBackup, Recommended: d.recommend(role, use, now)}
 		if role.Review != nil {
 			e.addOutcome(role.Review, d.Roles[name].FirstRound, d.roundStart(name, now), use.Answer, now)
 		}
@@ -132,8 +127,20 @@ func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []
 	return all
 }
 
+// recommend returns Remove for a user who has not used a role for a whole round.
+func (d *Detector) recommend(role policy.Role, use *use, now statement.Time) Outcome {
+	period := d.duration(policy.UnusedRole)
+	if role.Review != nil {
+		period = role.Review.Every
+	}
+	if now.Sub(max(use.Eligible, use.Last)) >= period && !role.Emergency {
+		return Remove
+	}
+	return Keep
+}
+
 // SSOUsers returns the users who have used a role as members of an SSO group, sorted by name. It leaves the Recommended
-// and Outcome fields empty, because only the identity provider knows whether these users are still in the group.
+// and Outcome fields empty unless reviewers can answer for these users.
 func (d *Detector) SSOUsers(name statement.RoleName, now statement.Time) (all []Eligibility) {
 	users := cmp.Or(d.Roles[name], &roleUse{}).People
 	for _, user := range sortedKeys(users) {
@@ -142,11 +149,35 @@ func (d *Detector) SSOUsers(name statement.RoleName, now statement.Time) (all []
 		if !byGroup || use.Grants == 0 || use.Eligible != 0 {
 			continue
 		}
-		if groups := summary.EligibleGroups(d.doc, name, user, now); len(groups) > 0 {
-			all = append(all, Eligibility{Role: name, Person: user, Grants: use.Grants, LastUsed: use.Last, SSOGroups: groups})
+		groups := summary.EligibleGroups(d.doc, name, user, now)
+		if len(groups) == 0 {
+			continue
 		}
+		e := Eligibility{Role: name, Person: user, Grants: use.Grants, LastUsed: use.Last, SSOGroups: groups}
+		if d.Rules >= feature.SSOReviews && d.doc.Roles[name].Review != nil {
+			d.addSSOOutcome(&e, use, now)
+		}
+		all = append(all, e)
 	}
 	return all
+}
+
+// addSSOOutcome adds the state of the review for a member of an SSO group. Only a reviewer's answer decides about such
+// a user. The role's default answer does not apply, because no policy revision could carry it out.
+func (d *Detector) addSSOOutcome(e *Eligibility, use *use, now statement.Time) {
+	role := d.doc.Roles[e.Role]
+	e.Recommended = d.recommend(role, use, now)
+	e.addOutcome(role.Review, d.Roles[e.Role].FirstRound, d.roundStart(e.Role, now), use.Answer, now)
+	if !d.isUnderReview(e.Role, use) {
+		e.Due = 0
+	}
+	switch {
+	case e.By != "":
+	case now < e.Due:
+		e.Outcome = Open
+	default:
+		e.Outcome = ""
+	}
 }
 
 // isUnderReview reports whether an SSO user has used a role recently enough to appear in its eligibility review. Their
@@ -207,6 +238,11 @@ func (d *Detector) announceRounds() {
 		counts := map[Outcome]int{}
 		for _, e := range d.Eligibilities(name, d.Now) {
 			counts[e.Outcome]++
+		}
+		for _, e := range d.SSOUsers(name, d.Now) {
+			if e.Outcome == Open {
+				counts[Open]++
+			}
 		}
 
 		var raised *Alert

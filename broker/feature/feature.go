@@ -96,4 +96,5 @@ const (
 	OneSignOff         = 10 // a review closes the alert about the same thing, and more alerts are routine
 	CommandGrants      = 10 // a request can be for one command
 	OwnAlertDelay      = 10 // removing the other admins does not let a user close their own alert at once
+	SSOReviews         = 10 // an eligibility review covers the users who have used the role through an SSO group
 )

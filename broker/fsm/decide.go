@@ -137,6 +137,9 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if r, is := o.Body.(statement.Request); is && r.IsCommand() && t.rules < feature.CommandGrants {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.CommandGrants)
 	}
+	if a, is := o.Body.(statement.Attestation); is && a.NamesSSOUser() && t.rules < feature.SSOReviews {
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.SSOReviews)
+	}
 	if a, is := o.Body.(statement.Acknowledgement); is && a.Own && t.rules < feature.OwnReviews {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}

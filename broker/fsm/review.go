@@ -160,8 +160,15 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 		if person == a.Person && a.Keep {
 			return broker.Refuse(broker.Denied, "attestation-own")
 		}
-		if !doc.Eligible(person, a.Role) {
+		if doc.Eligible(person, a.Role) {
+			continue
+		}
+		// The state does not remember who has used a role, so accept anyone who could be in one of its SSO groups.
+		if t.rules < feature.SSOReviews || len(doc.PossibleGroups(person, doc.Roles[a.Role].AskerNames())) == 0 {
 			return broker.Refuse(broker.Missing, "not-eligible", person, a.Role)
+		}
+		if a.Keep && doc.MayBeSameUser(a.Person, person) {
+			return broker.Refuse(broker.Denied, "same-user", a.Person, person)
 		}
 	}
 

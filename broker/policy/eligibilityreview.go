@@ -35,6 +35,16 @@ func (d *Document) EligiblePeople(name statement.RoleName, now statement.Time) [
 	return d.Members(names)
 }
 
+// PossibleGroups returns those of the names that are SSO groups at an identity provider where the user has an account.
+// Only the provider knows which of them the user is in.
+func (d *Document) PossibleGroups(user statement.Person, names []Name) []Name {
+	_, usersIssuer := user.CutIssuer()
+	return slices.DeleteFunc(DirectoryGroups(names), func(group Name) bool {
+		issuer := d.IssuerOf(group)
+		return issuer != usersIssuer && d.People[user].Subjects[issuer] == ""
+	})
+}
+
 func (c *checker) checkEligibilityReview(path []string, role Role) {
 	review := role.Review
 	if review == nil {

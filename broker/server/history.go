@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -13,6 +14,7 @@ import (
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -117,7 +119,13 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 		answer.SSOUsers = d.SSOUsers(role, s.now())
 	})
 
-	for _, e := range answer.People {
+	if knownRules(r) < feature.SSOReviews { // such a client would call the answers about SSO users forged
+		for i, e := range answer.SSOUsers {
+			answer.SSOUsers[i] = alert.Eligibility{Role: role, Person: e.Person, Grants: e.Grants, LastUsed: e.LastUsed, SSOGroups: e.SSOGroups}
+		}
+	}
+
+	for _, e := range slices.Concat(answer.People, answer.SSOUsers) {
 		if _, read := answer.Answers[e.Answer]; read || e.By == "" {
 			continue
 		}

@@ -3,6 +3,7 @@ package statement
 import (
 	"cmp"
 	"fmt"
+	"slices"
 )
 
 // AlertID identifies an alert. For example, a-4711.2 is the second alert after event 4711 of the audit log.
@@ -63,9 +64,12 @@ type Attestation struct {
 
 func (Attestation) kind() Kind { return KindAttestation }
 
+// NamesSSOUser reports whether the answer is about a user whom no policy lists. Releases before 0.7.0 cannot read it.
+func (a Attestation) NamesSSOUser() bool { return slices.ContainsFunc(a.People, Person.FromDirectory) }
+
 func (a Attestation) check() error {
 	return firstError(a.Head.check(KindAttestation, byPerson), checkParses("role", a.Role, ParseRoleName),
-		checkSorted("people", a.People, 1, MaxListed, ParsePerson), checkReason(a.Reason, true))
+		checkSorted("people", a.People, 1, MaxListed, ParseAnyPerson), checkReason(a.Reason, true))
 }
 
 // NotifyTest asks the brokers to send a test message to each notification destination.

@@ -24,11 +24,7 @@ func EligibleByProvider(doc *policy.Document, name statement.RoleName, now state
 
 // EligibleGroups returns a role's eligible SSO groups at the identity providers where a user has an account.
 func EligibleGroups(doc *policy.Document, name statement.RoleName, user statement.Person, now statement.Time) []policy.Name {
-	_, usersIssuer := user.CutIssuer()
-	return slices.DeleteFunc(policy.DirectoryGroups(EligibleByProvider(doc, name, now)), func(group policy.Name) bool {
-		issuer := doc.IssuerOf(group)
-		return issuer != usersIssuer && doc.People[user].Subjects[issuer] == ""
-	})
+	return doc.PossibleGroups(user, EligibleByProvider(doc, name, now))
 }
 
 // NotReviewed returns a note that lists the groups and workload identities that a role's eligibility review does not

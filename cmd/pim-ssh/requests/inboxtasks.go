@@ -52,7 +52,7 @@ func accessReviewItems(ctx context.Context, c *cli.Connection) (items []Item, _ 
 			items = append(items, task.item(all[open].Due, "the eligibility review of "+name+" is open"))
 		}
 
-		removed := slices.IndexFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Remove })
+		removed := slices.IndexFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Remove && len(e.SSOGroups) == 0 })
 		if isSteward && removed >= 0 {
 			task := taskJSON{"prune", name, "pim-ssh policy prune"}
 			items = append(items, task.item(all[removed].Person, "the eligibility review of "+name+" removed users who are still in the policy"))

@@ -2,7 +2,8 @@
 // eligible for a role.
 //
 // It verifies the signatures on the reviewers' decisions. All other data comes from the brokers and is unverified. A
-// decision to remove a user changes no access by itself: a steward must apply it with pim-ssh policy prune.
+// decision to remove a user changes no access by itself: a steward must apply it with pim-ssh policy prune, or
+// the user must be removed from their SSO group in the directory.
 package eligibility
 
 import (
@@ -17,6 +18,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/feature"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -130,6 +133,9 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 // the role has any.
 func warnOfUnreviewed(c *cli.Connection, role statement.RoleName) bool {
 	rest := summary.NotReviewed(c.Policy(), role, c.Clock())
+	if len(policy.DirectoryGroups(summary.EligibleByProvider(c.Policy(), role, c.Clock()))) > 0 {
+		rest += "; group members who never used the role are not listed, and must be reviewed in the directory"
+	}
 	if rest != "" {
 		c.Term.Warn("%s: %s", role, rest)
 	}
@@ -155,8 +161,10 @@ func outcomeCell(c *cli.Connection, e alert.Eligibility) term.Cell {
 // OutcomeText describes the state of one user's eligibility review.
 func OutcomeText(e alert.Eligibility) string {
 	switch {
-	case len(e.SSOGroups) > 0:
+	case len(e.SSOGroups) > 0 && e.Outcome == "":
 		return "in the identity provider: " + cli.List(e.SSOGroups)
+	case len(e.SSOGroups) > 0 && e.Outcome == alert.Remove && e.By != "":
+		return "remove from " + cli.List(e.SSOGroups) + ", signed by " + string(e.By)
 	case e.Outcome == "":
 		return "none"
 	case e.Outcome == alert.Open:
@@ -195,7 +203,10 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 			return err
 		}
 		role := statement.RoleName(args[0])
-		named := args[1:]
+		var named []statement.Person
+		for _, name := range args[1:] {
+			named = append(named, c.UserNamed(name))
+		}
 		all, err := Of(ctx, c, role)
 		if err != nil {
 			return err
@@ -203,42 +214,50 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 
 		people := map[alert.Outcome][]statement.Person{}
 		for _, e := range all {
-			if len(e.SSOGroups) == 0 && slices.Contains(named, string(e.Person)) {
+			if e.Recommended != "" && slices.Contains(named, e.Person) {
 				people[answer] = append(people[answer], e.Person)
-			} else if answer == alert.Open && e.Outcome != "" && e.By == "" && e.Person != c.Person() {
+			} else if answer == alert.Open && e.Due != 0 && e.By == "" && !c.Policy().MayBeSameUser(e.Person, c.Person()) {
 				people[e.Recommended] = append(people[e.Recommended], e.Person)
 			}
 		}
 
 		for _, name := range named {
-			if !slices.Contains(people[answer], statement.Person(name)) {
-				return notReviewable(c, role, name)
+			if !slices.Contains(people[answer], name) {
+				return notReviewable(c, role, name, all)
 			}
 		}
 		if answer == alert.Open {
 			warnOfUnreviewed(c, role)
 		}
-		return attest(ctx, c, role, people, why)
+		if err := attest(ctx, c, role, people, why); err != nil {
+			return err
+		}
+		explainRemovals(c, all, people[alert.Remove])
+		return nil
 	}
 	return cmd
 }
 
 // notReviewable returns the error for trying to keep or remove a user who is not part of the role's review.
-func notReviewable(c *cli.Connection, role statement.RoleName, name string) error {
-	user := c.UserNamed(name)
+func notReviewable(c *cli.Connection, role statement.RoleName, user statement.Person, shown []alert.Eligibility) error {
+	isShown := slices.ContainsFunc(shown, func(e alert.Eligibility) bool { return e.Person == user })
+	if isShown && c.Policy().Roles[role].Review != nil {
+		return cli.Missing(fmt.Sprint("ask an operator: pim-ssh cluster rules ", feature.SSOReviews),
+			"%s gets %s through an SSO group, and reviewing such a user requires rules version %d", user, role, feature.SSOReviews)
+	}
 	groups := summary.EligibleGroups(c.Policy(), role, user, c.Clock())
 	if len(groups) > 0 && !slices.Contains(c.Policy().EligiblePeople(role, c.Clock()), user) {
-		return cli.Missing("review their membership in the identity provider",
-			"%s can only get %s through an SSO group: %s", user, role, cli.List(groups))
+		return cli.Missing("review their membership in the directory",
+			"%s is not in the review, and can only get %s through an SSO group: %s", user, role, cli.List(groups))
 	}
-	return cli.Missing("pim-ssh access eligibility list "+string(role), "%s is not eligible for %s%s", name, role,
-		c.DidYouMeanUser(name))
+	return cli.Missing("pim-ssh access eligibility list "+string(role), "%s is not eligible for %s%s", user, role,
+		c.DidYouMeanUser(string(user)))
 }
 
 func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
 	people map[alert.Outcome][]statement.Person, why string) error {
 	for _, answer := range []alert.Outcome{alert.Keep, alert.Remove} {
-		for some := range slices.Chunk(people[answer], statement.MaxListed) {
+		for _, some := range batches(people[answer]) {
 			head, err := c.Head(statement.KindAttestation, client.FilingLife)
 			if err != nil {
 				return err
@@ -256,8 +275,31 @@ func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
 		return c.Term.JSON(people)
 	case len(people) == 0:
 		c.Term.Info("no users are waiting for your review")
-	case len(people[alert.Remove]) > 0:
-		c.Term.Info("these users stay eligible until a steward runs: pim-ssh policy prune")
 	}
 	return nil
+}
+
+// batches divides users among signed messages. SSO users get messages of their own, because a steward whose release is
+// older than 0.7.0 cannot read those, and must still be able to prune the other users.
+func batches(users []statement.Person) [][]statement.Person {
+	listed := slices.DeleteFunc(slices.Sorted(slices.Values(users)), statement.Person.FromDirectory)
+	return slices.AppendSeq(slices.Collect(slices.Chunk(listed, statement.MaxListed)),
+		slices.Chunk(cli.Without(users, listed...), statement.MaxListed))
+}
+
+// explainRemovals says what must still be done before the removed users lose the role.
+func explainRemovals(c *cli.Connection, shown []alert.Eligibility, removed []statement.Person) {
+	var listed []statement.Person
+	for _, e := range shown {
+		switch {
+		case !slices.Contains(removed, e.Person):
+		case len(e.SSOGroups) == 0:
+			listed = append(listed, e.Person)
+		default:
+			c.Term.Warn("%s stays eligible until removed from %s in the directory", e.Person, cli.List(e.SSOGroups))
+		}
+	}
+	if len(listed) > 0 && !c.JSON() {
+		c.Term.Info("these users stay eligible until a steward runs pim-ssh policy prune: %s", cli.List(listed))
+	}
 }
