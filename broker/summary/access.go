@@ -13,8 +13,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ByGrant is the Kind of an Access that is a grant rather than a break-glass session.
-const ByGrant = "grant"
+// The values of Access.Kind, apart from those for break-glass sessions.
+const (
+	ByGrant   = "grant"
+	Ungranted = "request" // a request that has not become a grant; its State is a broker.RequestState
+)
 
 // The values of Access.State for a break-glass session. For a grant, State is a broker.Phase.
 const (
@@ -22,30 +25,26 @@ const (
 	BreakglassLeft = "left"
 )
 
-// Access is one grant or break-glass session, with the activity that hosts reported for it. Its JSON is a released
-// format.
+// Access is one grant or break-glass session, with the activity that hosts reported for it, or one request that was not
+// granted. Its JSON is a released format.
 type Access struct {
-	ID         string               `json:"id"`   // g-… or e-N@HOST
-	Kind       string               `json:"kind"` // ByGrant, or a result of BreakglassKind
+	ID         string               `json:"id"`   // g-…, r-… or e-N@HOST
+	Kind       string               `json:"kind"` // ByGrant, Ungranted, or a result of BreakglassKind
 	Person     statement.Person     `json:"person"`
 	Custodians []statement.Person   `json:"custodians,omitempty"` // the first custodian is also in the Person field
 	SignIn     *SignIn              `json:"sign_in,omitzero"`     // the requester's SSO identity
 	Role       statement.RoleName   `json:"role"`
 	Hosts      []statement.HostName `json:"hosts"`
 	Labels     map[string]string    `json:"labels,omitempty"`
-	Accounts   []statement.Account  `json:"accounts"` // accounts that may be logged in to
-	SudoAs     []statement.Account  `json:"sudo_as"`  // accounts as which sudo may run commands
-	From       statement.Time       `json:"from"`
+	Accounts   []statement.Account  `json:"accounts"`       // accounts that may be logged in to
+	SudoAs     []statement.Account  `json:"sudo_as"`        // accounts as which sudo may run commands
+	From       statement.Time       `json:"from,omitzero"`  // zero for a request that was not granted
 	Until      statement.Time       `json:"until,omitzero"` // when the grant is due to expire; zero for a break-glass session
 	Reason     string               `json:"reason"`
 	Ticket     string               `json:"ticket"`
 	Approvers  []statement.Person   `json:"approvers"`
 	Extends    broker.GrantID       `json:"extends,omitzero"`
 	Drill      string               `json:"drill,omitzero"` // for a break-glass session that was only a drill: who announced it, and when
-
-	RequestedAt statement.Time `json:"requested_at,omitzero"` // the time that the requester signed
-	MFA         MFA            `json:"mfa,omitzero"`          // the requester's; unknown for a break-glass session
-	Approvals   []Approval     `json:"approvals,omitempty"`   // a user whose approval expired may have several
 
 	// Command is set if the grant is for one command, and comes from the signed request. It is not a sudo run, so
 	// SudoRuns and Commands leave it out.
@@ -84,6 +83,10 @@ type Access struct {
 	// the log contradicts its host's clock.
 	Logged statement.Time `json:"logged,omitzero"`
 
+	RequestedAt statement.Time `json:"requested_at,omitzero"` // the time that the requester signed
+	MFA         MFA            `json:"mfa,omitzero"`          // the requester's; unknown for a break-glass session
+	Approvals   []Approval     `json:"approvals,omitempty"`   // a user whose approval expired may have several
+
 	Events []uint64 `json:"events"` // indexes of the audit log events that this was built from
 
 	requested uint64         // the policy revision under which the request was signed
@@ -92,7 +95,11 @@ type Access struct {
 	lastStart statement.Time // last start of a session or command, by the host's clock
 	recorded  recorded
 	changes   []string
-	entered   statement.Hash // for a break-glass session: the hash of the host's HostEntered report
+	entered   statement.Hash // the hash of the request, or of the host's HostEntered report
+
+	filedAt  statement.Time      // when the first event was logged
+	closedAs broker.RequestState // set if the request was denied or withdrawn, or has expired
+	closedBy *Event
 
 	// When the first and the last report of a use were logged, by the brokers' clock, and on which hosts one was logged
 	// long after its date.
@@ -126,7 +133,9 @@ func (a *Access) HasAccount(account statement.Account) bool {
 }
 
 // ReachesEveryAccount reports whether the access gave full root, as every break-glass or console session does.
-func (a *Access) ReachesEveryAccount() bool { return a.givesRoot || a.Kind != ByGrant }
+func (a *Access) ReachesEveryAccount() bool {
+	return a.givesRoot || (a.Kind != ByGrant && a.Kind != Ungranted)
+}
 
 // Scope returns the names of the hosts that the access covers or, if it names none, its labels, such as tier=web.
 func (a *Access) Scope() []string { return Scope(a.Hosts, a.Labels) }
@@ -163,6 +172,10 @@ func (a *Access) Ran() string {
 
 // Done summarises the reported activity, as in "2 logins, 1 sudo run".
 func (a *Access) Done() string {
+	if a.Kind == Ungranted {
+		return "not granted"
+	}
+
 	var parts []string
 	add := func(n int, one, many string) {
 		if n > 0 {
@@ -244,15 +257,16 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	id := cmp.Or(string(row.Request), row.Entry)
 	begins := row.BeginsThread()
 	entered := statement.Hash{}
-	// This report starts a break-glass session, unless we have already seen the very same report.
-	if reported, is := ev.(*event.HostReported); is && begins {
-		entered = reported.Proof.Hash()
+	// This message starts a request or a break-glass session, unless we have already seen the very same message.
+	if proof, _ := event.ProofOf(ev); begins {
+		entered = proof.Hash()
 		begins = s.byID[id] == nil || s.byID[id].entered != entered
 	}
 
 	if begins && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
 		s.byID[id] = &Access{ID: id, Person: row.Person, Custodians: row.Custodians, SignIn: row.SignIn, Role: row.Role,
-			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket, Command: row.Command, entered: entered, requested: row.requested}
+			Hosts: row.Hosts, Labels: row.Labels, Reason: row.Why, Ticket: row.Ticket, Command: row.Command, entered: entered,
+			requested: row.requested, filedAt: row.At}
 		s.all = append(s.all, s.byID[id])
 	} else if begins {
 		// The new access does not match the query. Forget any earlier one with the same ID, so that it is not credited
@@ -267,13 +281,21 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	a.Events = append(a.Events, row.Index)
 	switch e := ev.(type) {
 	case *event.RequestFiled:
-		a.RequestedAt = Body[statement.Request](e.Proof).Created
+		a.RequestedAt = row.signed.Created
 		a.MFA = MFAOf(e, row)
+		if s.Ungranted {
+			a.setRights(requestedRights(row))
+		}
+	case *event.RequestWithdrawn:
+		a.closeRequest(broker.StateWithdrawn, row)
+	case *event.RequestExpired:
+		a.closeRequest(broker.StateExpired, row)
 	case *event.DecisionFiled:
 		if e.Verdict != statement.Approve {
+			a.closeRequest(broker.StateDenied, row)
 			break
 		}
-		a.Approvals = append(a.Approvals, Approval{e.Person, Body[statement.Decision](e.Proof).Created, MFAOf(e, row)})
+		a.Approvals = append(a.Approvals, Approval{e.Person, row.signed.Created, MFAOf(e, row)})
 		if !slices.Contains(a.Approvers, e.Person) {
 			a.Approvers = append(a.Approvers, e.Person)
 		}
@@ -283,17 +305,11 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		a.Kind = ByGrant
 		a.Hosts = g.Hosts
 		a.Labels = g.Labels
-		a.Accounts = g.Logins()
 		a.From = g.From
 		a.Until = g.Until
 		a.Extends = g.Extends
 		a.recorded.expect(g)
-		a.givesRoot = givesRoot(g)
-		for _, rule := range g.Sudo {
-			if !slices.Contains(a.SudoAs, rule.As) {
-				a.SudoAs = append(a.SudoAs, rule.As)
-			}
-		}
+		a.setRights(g)
 	case *event.GrantReturned:
 		a.endEarly(broker.PhaseReturned, row)
 	case *event.GrantRevoked:
@@ -310,6 +326,17 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		}
 		if s.NoCommands {
 			a.Commands = nil
+		}
+	}
+}
+
+func (a *Access) setRights(g broker.Grant) {
+	a.Accounts = g.Logins()
+	a.givesRoot = givesRoot(g)
+	a.SudoAs = nil
+	for _, rule := range g.Sudo {
+		if !slices.Contains(a.SudoAs, rule.As) {
+			a.SudoAs = append(a.SudoAs, rule.As)
 		}
 	}
 }
@@ -431,6 +458,9 @@ func (a *Access) addRefusal(host statement.HostName, r statement.Report) {
 func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 	var found []*Access
 	for _, a := range s.all {
+		if a.Kind == "" && s.Ungranted {
+			a.markUngranted()
+		}
 		first, last := a.span()
 		if a.Kind == "" || !s.q.Overlaps(first, last) || !s.isOnHost(f, a) {
 			continue
@@ -446,7 +476,7 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 		found = append(found, a)
 	}
 
-	slices.SortStableFunc(found, func(a, b *Access) int { return cmp.Compare(a.From, b.From) })
+	slices.SortStableFunc(found, func(a, b *Access) int { return cmp.Compare(cmp.Or(a.From, a.filedAt), cmp.Or(b.From, b.filedAt)) })
 	return found
 }
 
@@ -463,8 +493,11 @@ func (s *Accesses) EndedEarly(f *Follower) (found []*Access) {
 }
 
 // span returns the first and last second of the access. For a grant that ended before it began, both are the time at
-// which it ended.
+// which it ended. For a request that was not granted, both are the time at which it was logged.
 func (a *Access) span() (first, last statement.Time) {
+	if a.Kind == Ungranted {
+		return a.filedAt, a.filedAt
+	}
 	end := cmp.Or(a.EndedAt, a.Until, math.MaxInt64)
 	first = min(a.From, end, cmp.Or(a.firstUsed, end), cmp.Or(a.firstLogged, end))
 	return first, max(first, end-1, a.lastUsed)

@@ -19,7 +19,11 @@ func describe(ev event.Event, row *Event) (what string) {
 		return describeRequest(e, row)
 	case *event.DecisionFiled:
 		row.Detail = string(e.Verdict)
-		row.Why = Body[statement.Decision](e.Proof).Reason
+		d := Body[statement.Decision](e.Proof)
+		row.Why = d.Reason
+		if e.Verdict == statement.Approve {
+			row.signed = &d.Head
+		}
 		return row.Detail
 	case *event.RequestApproved:
 		return "approved"
@@ -187,6 +191,7 @@ func describeRequest(e *event.RequestFiled, row *Event) string {
 	row.Ticket = r.Ticket
 	row.Why = r.Reason
 	row.requested = r.Policy.Revision
+	row.signed = &r.Head
 	row.Command = r.Command.Text
 	row.CommandAs = r.Command.Account
 	what := "requests " + string(e.Role) + row.forCommand()

@@ -57,7 +57,9 @@ type Event struct {
 
 	requested uint64 // the policy revision under which the request was signed
 	asker     *policy.SignIn
-	inForce   policy.Chain      // the policy when the event was logged; set by Follower.Row
+	signed    *statement.Head   // the header of a request or an approval; nil for any other event
+	chain     policy.Chain      // set by Follower.Row
+	adopted   uint64            // the policy revision in force, according to brokers; zero if unknown
 	report    *statement.Report // nil unless a host reported
 	missed    uint64            // how many of the host's reports before this one never arrived
 	place     int

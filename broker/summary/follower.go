@@ -42,8 +42,9 @@ func NewFollower(chain policy.Chain) *Follower {
 func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	f.followHosts(e)
 	row = Of(e).WithSignIn(SignInOf(e, f.policyFor))
+	row.chain = f.chain
 	if f.doc != nil {
-		row.inForce = f.chain.Until(f.doc.Revision)
+		row.adopted = f.doc.Revision
 	}
 	if row.BeginsThread() {
 		first := Event{Person: row.Person, Custodians: row.Custodians, Role: row.Role, Hosts: row.Hosts, Labels: row.Labels,

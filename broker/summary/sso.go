@@ -2,6 +2,7 @@ package summary
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"github.com/go-json-experiment/json"
@@ -54,8 +55,8 @@ func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) 
 	return s
 }
 
-// Claims returns the token's claims, or nil if they could not be read.
-func (s *SignIn) Claims() *policy.SignIn { return s.read }
+// Claims returns the token's claims, or nil if s is nil or they could not be read.
+func (s *SignIn) Claims() *policy.SignIn { return cmp.Or(s, &SignIn{}).read }
 
 // Text describes the SSO login for display.
 func (s *SignIn) Text() string {

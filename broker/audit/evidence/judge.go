@@ -95,9 +95,11 @@ func (f *Folder) judge(listed listedAccess) *Access {
 	for _, index := range listed.Causes {
 		checked.Causes = append(checked.Causes, f.events[index])
 	}
+	rows := summary.NewFollower(f.chain)
 	checked.Check(hostverify.Trust{Chain: f.chain}, func(e event.Event, wrong error) {
 		switch {
 		case wrong == nil:
+			a.tellMFA(rows, e)
 			f.tellEnd(a, e)
 		case errors.Is(wrong, eventcheck.ErrOtherBreakglassSession):
 			a.remark(accesscheck.Unconfirmed, "event %d does not prove that %s was reviewed: %v", e.Head().Index, a.ID, wrong)
@@ -188,6 +190,16 @@ func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, c
 		a.say("%s approved at %s, signing with %s%s", approval.Person, approval.Created,
 			signedWith(o.Signers[0].Key, approval.SignIn), because(decision.Reason))
 		f.doubtSignIn(then, decision.Head)
+	}
+}
+
+// tellMFA says which MFA came with a verified request or approval. It ignores other events.
+func (a *Access) tellMFA(rows *summary.Follower, e event.Event) {
+	row, _ := rows.Row(e)
+	if mfa := summary.MFAOf(e, row); mfa.Proven {
+		a.say("Signatures prove the MFA of %s: %s.", row.Actor, mfa)
+	} else if mfa.Method != policy.NoFactor {
+		a.say("The MFA of %s is unverified: %s.", row.Actor, mfa)
 	}
 }
 

@@ -15,6 +15,9 @@ func groupsOf(accesses []*summary.Access, limit int) (groups [][]*summary.Access
 	var grants []*summary.Access
 	reports := 0
 	for _, a := range accesses {
+		if a.Kind == summary.Ungranted { // no host reports on it
+			continue
+		}
 		if a.Kind != summary.ByGrant {
 			sessions = append(sessions, []*summary.Access{a})
 			continue

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/accesscheck"
@@ -64,6 +65,9 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 		v, isJudged := own[one]
 		if !isJudged {
 			v = verdict.Of()
+		}
+		if !isJudged || v.State == verdict.Failed {
+			one.DistrustMFA()
 		}
 		a.Grants = append(a.Grants, Grant{one, s.logs.Verdict().And(v)})
 		reasons = append(reasons, v.Reasons...)
@@ -126,6 +130,17 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 				return verdicts, err
 			}
 			verdicts[a] = proven.Verdict().And(verdict.Of(wrong...))
+		}
+	}
+
+	trust := sync.OnceValue(func() hostverify.Trust { return accesscheck.NewLog(x.shared).Trust() })
+	for _, a := range accesses {
+		if a.Kind == summary.Ungranted {
+			v, err := x.auditLog.judgeRequest(trust(), a)
+			if err != nil {
+				return verdicts, err
+			}
+			verdicts[a] = v
 		}
 	}
 	return verdicts, nil

@@ -120,6 +120,7 @@ func (s *Selection) Basis() Basis {
 func (s *Selection) ask(q summary.Question) *Selection {
 	other := *s
 	other.Question = q
+	other.Ungranted = false
 	return &other
 }
 

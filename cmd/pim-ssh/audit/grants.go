@@ -21,13 +21,13 @@ import (
 func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 	var flags SelectionFlags
 	var format, account string
-	var requireComplete bool
+	var requireComplete, all bool
 	var last withVerdict
 	cmd := &cobra.Command{
 		Use:   "grants",
 		Short: "list who had access, why, who approved it and what they did",
 		Long: `Prints one line for each grant that was open during the period, even if it began earlier, and one
-for each break-glass or console session.
+for each break-glass or console session. --all adds the requests that were not granted.
 
 --host also finds grants by label that covered the host, and counts only what that host reported.
 --user matches the holder of a grant or a break-glass custodian, not an approver.
@@ -55,6 +55,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			var answer reader.Answer
 			s, err := flags.open(cmd.Context(), env, *dir)
 			if err == nil {
+				s.Ungranted = all
 				answer, err = ListGrants(cmd.Context(), env.Term, s, statement.Account(account))
 			}
 			switch {
@@ -85,6 +86,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 	flags.Add(cmd)
 	AddRequireCompleteFlag(cmd, &requireComplete)
 	last.add(cmd)
+	cmd.Flags().BoolVar(&all, "all", false, "also list requests that were denied or withdrawn, have expired or are pending")
 	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; full root, "+
 		"break-glass and console sessions are always listed")
 	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: csv or json if --out "+
@@ -120,7 +122,7 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 		if a.HasAccount(account) || a.ReachesEveryAccount() {
 			kept = append(kept, a)
 		}
-		if a.Kind == summary.ByGrant {
+		if a.Kind == summary.ByGrant || a.Kind == summary.Ungranted {
 			given = append(given, slices.Concat(a.Accounts, a.SudoAs)...)
 			isKnown = isKnown || a.HasAccount(account)
 		}
@@ -136,7 +138,8 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 
 // WriteGrantsCSV writes a header, and a row for each grant, break-glass session or console session.
 func WriteGrantsCSV(to io.Writer, found []reader.Grant) error {
-	rows := [][]string{append(summary.AccessCSVHeader(), "verdict", "drill", "changes", "command", "command_started", "command_result")}
+	rows := [][]string{append(summary.AccessCSVHeader(), "verdict", "drill", "changes", "command", "command_started", "command_result",
+		"requested_at", "mfa", "mfa_proven", "approvals")}
 	for _, a := range found {
 		rows = append(rows, slices.Concat(a.CSV(), []string{string(a.Verdict.State)}, a.NotesCSV()))
 	}

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -20,10 +21,11 @@ const (
 	widestCell = 100
 	// minTableWidth is the terminal width that the table of grants needs. On a narrower terminal, each grant is printed
 	// as a list of fields instead. Hiding columns is not an option, because an auditor needs them all.
-	minTableWidth = 160
+	minTableWidth = 200
 )
 
-var grantsHeader = []string{"ID", "PERSON", "ROLE", "HOSTS", "AS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON", "STATE", "DONE"}
+var grantsHeader = []string{"ID", "PERSON", "ROLE", "HOSTS", "AS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON",
+	"REQUESTED", "MFA", "APPROVALS", "STATE", "DONE"}
 
 func printGrants(env *cli.Env, found []reader.Grant) {
 	if len(found) == 0 {
@@ -60,10 +62,16 @@ func printGrants(env *cli.Env, found []reader.Grant) {
 // grantCells returns a cell for each column of grantsHeader.
 func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 	id := a.ID
-	until := ""
-	if a.Kind == summary.ByGrant {
+	mfa := ""
+	if !summary.IsBreakglass(id) {
 		id = cli.ShortID(a.ID)
-		until = env.Instant(a.Until)
+		mfa = a.MFA.String()
+	}
+	instant := func(t statement.Time) string {
+		if t == 0 {
+			return ""
+		}
+		return env.Instant(t)
 	}
 	done := a.Done()
 	if ran := a.Ran(); ran != "" {
@@ -82,11 +90,14 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 		{Text: cmp.Or(string(a.Role), "("+a.Kind+")")},
 		{Text: summary.Some(a.Where(), ",")},
 		as,
-		{Text: env.Instant(a.From)},
-		{Text: until},
+		{Text: instant(a.From)},
+		{Text: instant(a.Until)},
 		{Text: cmp.Or(cli.List(a.Approvers), "nobody")},
 		{Text: text.Shorten(a.Ticket, widestCell)},
 		{Text: text.Shorten(cmp.Or(a.Reason, a.Drill), widestCell)},
+		{Text: instant(a.RequestedAt)},
+		{Text: mfa},
+		{Text: a.ApprovalsText(instant)},
 		endingCell(env, a),
 		{Text: done},
 	}

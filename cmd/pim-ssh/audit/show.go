@@ -114,7 +114,8 @@ type eventJSON struct {
 	Happened statement.Time   `json:"happened"`
 	Person   statement.Person `json:"person,omitzero"` // the user that the event is about
 	Passkey  string           `json:"passkey,omitzero"`
-	ID       string           `json:"id"` // the event's index, or INDEX.N for the Nth host report in a batch
+	ID       string           `json:"id"`           // the event's index, or INDEX.N for the Nth host report in a batch
+	MFA      summary.MFA      `json:"mfa,omitzero"` // of a request or an approval
 }
 
 func newHistoryJSON(env *cli.Env, h reader.History) historyJSON {
@@ -126,9 +127,11 @@ func newHistoryJSON(env *cli.Env, h reader.History) historyJSON {
 		if row.Request == "" && row.Entry == "" && row.Thread() != "" {
 			row.What = strings.Replace(row.What, string(broker.RequestID(h.ID).Stem().Grant()), "it", 1)
 		}
+		mfa := summary.MFAOf(row.Logged.Event, row.Event)
+		mfa.Proven = mfa.Proven && row.Holds
 		history.Events = append(history.Events, eventJSON{row.Logged.Index, row.At, row.Kind, row.Actor, row.What + row.CommandNote(),
 			summary.Reason(row.Logged.Event), row.Holds, row.Signatures, row.SignIn, row.When(), row.Person, row.Passkey,
-			idOf(row.Logged, row.Event)})
+			idOf(row.Logged, row.Event), mfa})
 	}
 	return history
 }
@@ -143,6 +146,9 @@ func printHistory(env *cli.Env, history historyJSON) error {
 		signer := []string{e.Verdict}
 		if e.SignIn != nil {
 			signer = append(signer, e.SignIn.Text())
+		}
+		if e.MFA.Method != "" {
+			signer = append(signer, "MFA: "+e.MFA.String())
 		}
 		when := fmt.Sprintf("%s %s", env.Instant(e.At), e.Kind)
 		if e.Happened != e.At {

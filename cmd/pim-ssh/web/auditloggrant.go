@@ -157,6 +157,7 @@ func (p *recordedGrantPage) facts(approvals []term.Field) []term.Field {
 		term.NewField("window", window),
 		{Label: "ticket", Lines: cli.NonEmpty(p.Ticket), Quoted: true},
 	}, approvals, []term.Field{
+		{Label: "MFA", Lines: p.MFALines()},
 		term.NewField("state", cli.PlainState(ended.Ending())),
 		{Lines: cli.NonEmpty(p.EndedWhy), Quoted: true},
 		{Label: "reviewed", Lines: cli.NonEmpty(string(p.ReviewedBy))},

@@ -1,0 +1,42 @@
+package reader
+
+import (
+	"fmt"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/eventcheck"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/summary"
+)
+
+// judgeRequest returns the verdict on a request that, according to the audit log, was not granted.
+func (s *Selection) judgeRequest(trust hostverify.Trust, a *summary.Access) (verdict.Verdict, error) {
+	var events []event.Event
+	for _, index := range a.Events {
+		e, err := s.event(index)
+		if err != nil {
+			return verdict.Verdict{}, err
+		}
+		events = append(events, e)
+	}
+	about := eventcheck.Subject{Holder: fsm.Signer{Person: a.Person, SignIn: a.SignIn.Claims()}, Role: a.Role}
+	if wrong := eventcheck.CheckRequest(trust, about, events); wrong != nil {
+		return failure("", fmt.Errorf("%s failed verification: %w", a.ID, wrong)), nil
+	}
+
+	// The request may have been granted after all: a host says so, or it was pending in a backup that was restored.
+	var doubts []verdict.Reason
+	for _, r := range s.missing.found {
+		if r.Grant.Stem() == broker.RequestID(a.ID).Stem() {
+			doubts = append(doubts, r)
+		}
+	}
+	restores, err := s.restoresFrom(a.Events[0])
+	if len(restores) > 0 && restores[0].Index < a.Events[len(a.Events)-1] {
+		doubts = append(doubts, restoreGap(s.lastKeptBy(restores[0]), restores[0].At))
+	}
+	return verdict.Of(doubts...), err
+}
