@@ -3,9 +3,7 @@ package reader
 import (
 	"cmp"
 	"errors"
-	"slices"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -62,32 +60,6 @@ func (s *Selection) EachEarlierMode(hosts []statement.HostName, take func(summar
 	}
 	if err := s.scanHosts(scans, s.Since); !errors.Is(err, ErrNeedsArchive) {
 		return err
-	}
-	return nil
-}
-
-// EachEarlierOf calls take with the verified events from before the period that are by or about some users, except for
-// hosts' reports. It may leave out events if the archive is not available. Call it after EachVerified.
-func (s *Selection) EachEarlierOf(users []statement.Person, take func(event.Event, summary.Event)) error {
-	if len(users) == 0 || s.fleet.enrolments == nil {
-		return nil
-	}
-	filters := users
-	if s.index == nil { // one pass over the log serves all users
-		filters = []statement.Person{""}
-	}
-
-	isWanted := func(user statement.Person) bool { return slices.Contains(users, user) }
-	for _, user := range filters {
-		err := s.ask(summary.Question{Until: s.Since, Person: user}).Each(func(e event.Event, row summary.Event) error {
-			if !row.ByHost() && slices.ContainsFunc(row.People(), isWanted) && isGenuine(s.fleet.enrolments, e, row) {
-				take(e, row)
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, ErrNeedsArchive) && broker.KindOf(err) != broker.Missing {
-			return err
-		}
 	}
 	return nil
 }

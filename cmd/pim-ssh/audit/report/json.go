@@ -16,6 +16,7 @@ type result struct {
 	Until           statement.Time                 `json:"until"`
 	Grants          []string                       `json:"grants"` // the IDs of all grants and sessions
 	Revisions       []revision                     `json:"revisions"`
+	AccessReviews   accessReviews                  `json:"access_reviews"`
 	Alerts          []alert.Alert                  `json:"alerts"`
 	Privileges      map[string]int                 `json:"standing_privileges"` // how many hosts have each
 	GrantsByHour    map[statement.RoleName][24]int `json:"grants_by_hour"`
@@ -27,7 +28,7 @@ type result struct {
 func (p *period) result(file string) result {
 	r := result{File: file, Events: p.Events, Verdict: p.Verdict, Since: p.since, Until: p.end() + 1, Revisions: p.Revisions,
 		Privileges: p.privileges, GrantsByHour: map[statement.RoleName][24]int{}, StandingByDay: p.standingByDay,
-		UnapprovedByDay: make([]int, len(p.standingByDay))}
+		UnapprovedByDay: make([]int, len(p.standingByDay)), AccessReviews: p.AccessReviews}
 	for _, a := range p.Accesses {
 		r.Grants = append(r.Grants, a.ID)
 	}

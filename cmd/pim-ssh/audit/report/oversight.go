@@ -46,16 +46,13 @@ func (p *period) noteOversight(ev event.Event, row summary.Event) {
 		p.noteReview(row, string(e.Grant), fmt.Sprintf("%s, %s of %s", cli.ShortID(string(e.Grant)), row.Role, row.Person))
 	case *event.EntryReviewed:
 		p.noteReview(row, row.Entry, "session "+row.Entry)
-	case *event.EligibilityReviewed:
-		p.noteReview(row, "", row.What)
 	case *event.AlertsAcknowledged:
 		ids := summary.Body[statement.Acknowledgement](e.Proof).Alerts
 		p.Alerts.Acknowledgements = append(p.Alerts.Acknowledgements, &acknowledgement{row.At, row.Actor, row.Why, ids})
 	}
 }
 
-// noteReview adds a review to the report, and marks the grant or session with the given ID as reviewed. id is empty if
-// the review was about who is eligible for roles.
+// noteReview adds a review to the report, and marks the grant or session with the given ID as reviewed.
 func (p *period) noteReview(row summary.Event, id, subject string) {
 	review := &incident{At: row.At, Who: row.Actor, Where: summary.Some(row.Scope(), ", "), What: subject + ": " + row.Why}
 	if one := p.incidents[id]; one != nil {

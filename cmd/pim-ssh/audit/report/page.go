@@ -99,7 +99,7 @@ func (p *period) render(to io.Writer, head statement.LogHead) error {
 		"some": some[string], "users": some[statement.Person], "hosts": some[statement.HostName],
 		"names": func(people []statement.Person) string { return text.Join(people, ", ") },
 		"min":   func(a, b int) int { return min(a, b) },
-	}).Parse(pageText)
+	}).Parse(pageText + reviewsText)
 	if err != nil {
 		return err
 	}

@@ -50,6 +50,7 @@ type period struct {
 	Unapproved     []*incident // emergency grants, break-glass sessions and console sessions
 	Drills         []*reviewedDrill
 	Reviews        []*incident
+	AccessReviews  accessReviews
 	Revisions      []revision
 	Accesses       []*summary.Access // grants and sessions that were open in the period
 	Coverage       coverage
@@ -101,6 +102,7 @@ func newPeriod(name string, since, until statement.Time) *period {
 		lastUsed:        map[statement.Person]statement.Time{},
 		credentials:     map[credential]*credentialUse{},
 		subjects:        map[statement.Person][]credential{},
+		AccessReviews:   accessReviews{answers: map[statement.RoleName][]*answer{}, grants: map[statement.RoleName][]*grantOfRole{}},
 		drills:          drill.NewFinder(),
 		unapprovedByDay: map[int]int{},
 	}
@@ -146,6 +148,7 @@ func (p *period) add(ev event.Event, row summary.Event) {
 		p.closeDays(p.dayOf(row.At))
 		p.followRequests(ev, row)
 		p.followCredentials(ev, row)
+		p.AccessReviews.add(ev, row)
 	}
 	if p.includes(row.At) {
 		p.Events++

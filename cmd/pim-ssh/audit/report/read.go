@@ -2,10 +2,12 @@ package report
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -47,7 +49,7 @@ func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 		return cli.Missing("choose another --month, --quarter or --since", "the audit log has no events in %s", p.Name)
 	}
 
-	if err := events.EachEarlierOf(p.undecidedLeavers(), p.followCredentials); err != nil {
+	if err := p.readEarlier(events); err != nil {
 		return err
 	}
 
@@ -72,6 +74,25 @@ func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 	p.noteGaps()
 	p.Shown = audit.NewPageVerdict(events, p.Verdict, maxReasons)
 	return nil
+}
+
+// readEarlier reads the events from before the period that the sections on leavers and access reviews need.
+func (p *period) readEarlier(events *reader.Selection) error {
+	wanted := p.findRounds(events.Fleet())
+	leavers := p.undecidedLeavers()
+	for _, user := range leavers {
+		wanted = append(wanted, summary.Question{Person: user})
+	}
+	isLeaver := func(user statement.Person) bool { return slices.Contains(leavers, user) }
+	isWhole, err := events.EachEarlier(wanted, func(e event.Event, row summary.Event) {
+		p.AccessReviews.add(e, row)
+		if slices.ContainsFunc(row.People(), isLeaver) {
+			p.followCredentials(e, row)
+		}
+	})
+	p.AccessReviews.Incomplete = !isWhole
+	p.finishReviews()
+	return err
 }
 
 const progressStep = 256 // events between progress updates
