@@ -40,7 +40,7 @@ func (d *driver) required(q question) []*use {
 		hasOtherRole := func(g *grant) bool { return g.name != q.role }
 		hasRole := q.role == "" || (u.kind != byBreakglass && !slices.ContainsFunc(d.allowing(u), hasOtherRole))
 		matches := hasRole && (q.user == "" || slices.Contains(u.users, q.user)) && cmp.Or(q.host, u.host.name) == u.host.name &&
-			(cmp.Or(q.account, u.account) == u.account || u.kind == byBreakglass)
+			(cmp.Or(q.account, u.account) == u.account || u.kind == byBreakglass) && cmp.Or(q.tier, u.tier) == u.tier
 		return !matches || !q.contains(u.at) || d.mayBeHidden(q, u)
 	})
 }

@@ -38,7 +38,7 @@ func wantPlaces(t *testing.T, names []string, isDriven func(string) bool, reason
 
 func TestEveryKindOfEventHasAPlace(t *testing.T) {
 	wantPlaces(t, text.Strings(event.Kinds()), func(kind string) bool { return slices.Contains(Events, kind) }, map[string]string{
-		"no grant follows":                    "RequestDenied RequestWithdrawn RequestExpired StatementRefused RefusalsSummed",
+		"no grant follows":                    "StatementRefused RefusalsSummed",
 		"the grant's window stays as it was":  "GrantStarted GrantAlerted",
 		"only the adopted revision counts":    "PolicyAnnounced PolicyForked RevisionProposed RevisionSigned RevisionDeclined",
 		"it only comments on access":          "GrantReviewed EntryReviewed DrillAnnounced RenewalAsked EligibilityReviewed AlertsAcknowledged",
@@ -58,7 +58,7 @@ func TestEveryFilterHasAPlace(t *testing.T) {
 	var flags []string
 	grants.Flags().VisitAll(func(f *pflag.Flag) { flags = append(flags, "--"+f.Name) })
 
-	asked := strings.Fields(question{user: "u", role: "r", host: "h", account: "a", noIndex: true}.flags())
+	asked := strings.Fields(question{user: "u", role: "r", host: "h", account: "a", all: true, noIndex: true}.flags())
 	wantPlaces(t, flags, func(flag string) bool { return slices.Contains(asked, flag) }, map[string]string{
 		"it only shapes the output":     "--format --out --with-verdict --require-complete",
 		"it says where the log is read": "--dir --archive",
@@ -77,7 +77,7 @@ func TestEveryRightOfARoleHasAPlace(t *testing.T) {
 	}
 
 	wantPlaces(t, fields, func(field string) bool { return strings.Contains(string(file), "\n    "+field+":") }, map[string]string{
-		"it only decides who gets a grant, and when": "default pending dated active and fallback factors reason_least approver_reason " +
+		"it only decides who gets a grant, and when": "default dated active and fallback factors reason_least approver_reason " +
 			"ticket budget emergency plain_key hours networks hook review trusts sign_in passkeys commands_only",
 		"it only ends a grant sooner":                        "offline on_finding on_alert",
 		"it gives nothing on a host":                         "admin description expect_changes root_equivalent",

@@ -22,9 +22,18 @@ type host struct {
 	isFaulty    bool // in this round
 	removals    int
 
+	tier         string   // its label now; empty if it has none, or the driver cannot know
+	tiers        []string // every label that it may have had
+	isRelabelled bool     // the policy may override the label in its enrolment
+
 	faults     []period    // answers that overlap these may be incomplete
 	observed   []time.Time // when it began to observe
 	lastChance []time.Time // when it lost its link or its disk, or was removed before its silence was noticed
+}
+
+func (h *host) setTier(tier string) {
+	h.tier = tier
+	h.tiers = append(h.tiers, tier)
 }
 
 // faults has the kinds of fault in stages, because a cut link makes the others harder to notice, and nothing more can
@@ -58,7 +67,9 @@ chmod +x /usr/bin/date.new; mv /usr/bin/date.new /usr/bin/date`
 
 func (d *driver) setUp() {
 	for _, name := range Hosts {
-		d.hosts = append(d.hosts, &host{name: name, snapshot: d.t.TempDir()})
+		h := &host{name: name, snapshot: d.t.TempDir()}
+		h.setTier(find(`^(db|web)`, name))
+		d.hosts = append(d.hosts, h)
 		d.root(name, hostSetup)
 	}
 	d.root("desk", "install -o dave -m 600 /root/custodians/c1 /root/custodians/c3 /home/dave/")
@@ -137,6 +148,9 @@ func (d *driver) restore(*host) {
 	d.restores = append(d.restores, time.Now())
 	for _, h := range d.hosts {
 		h.isFaulty = true
+		if h.isRelabelled {
+			h.tier = ""
+		}
 	}
 	for _, g := range d.grants {
 		g.isEnded = true
@@ -185,7 +199,11 @@ func (d *driver) retire(h *host) {
 }
 
 func (d *driver) relabel(h *host) {
-	d.act("dave", "host label --yes %s tier=%s", h.name, pick(d, "db", "web"))
+	tier := pick(d, "db", "web")
+	if d.act("dave", "host label --yes %s tier=%s", h.name, tier).Code == 0 {
+		h.setTier(tier)
+		h.isRelabelled = true
+	}
 	d.counts["faults: relabelled"]++
 	h.isFaulty = true
 }

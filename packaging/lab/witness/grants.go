@@ -67,13 +67,13 @@ func (d *driver) request(h *host) {
 // obtain files a request, has it approved, and fetches its certificate. The window starts no earlier than start.
 func (d *driver) obtain(g *grant, command string, length time.Duration, start time.Time) {
 	g.window.since = time.Now()
-	filed := d.act(g.user, "%s --for %s --why %s --no-wait --quiet", command, length, d.newName("task"))
-	request := strings.TrimSpace(filed.Out)
-	if filed.Code != 0 || d.act("bob", "approve --yes --quiet %s", request).Code != 0 {
+	r := &request{role: g.role, user: g.user}
+	if !d.file(r, command+" --for "+length.String()) || !d.approve(r) {
 		return
 	}
 
-	g.id = "g-" + strings.TrimPrefix(request, "r-")
+	r.isGranted = true
+	g.id = "g-" + strings.TrimPrefix(r.id, "r-")
 	g.window.until = time.Now().Add(max(0, time.Until(start)) + length + time.Second)
 	d.grants = append(d.grants, g)
 	if g.login != "" && start.IsZero() {

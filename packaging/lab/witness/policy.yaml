@@ -1,4 +1,4 @@
-# The template for `lab up --policy`. The table in grants.go says the same about each role.
+# The template for `lab up --policy`. The tables in grants.go and requests.go say the same about each role.
 version: 1
 people:
   alice: {keys: ["@alice@"]}
@@ -63,5 +63,13 @@ roles:
     by_label: true
     eligible: [engineers]
     approvals: {count: 1, from: [bob, carol]}
+    longest: 1h
+  slow:
+    hosts: any
+    accounts: [deploy]
+    by_label: true
+    eligible: [engineers]
+    approvals: {count: 2, from: [bob, carol]}
+    pending: 20s
     longest: 1h
 recordings: {recipients: ["@recordings@"], keep: 30d}

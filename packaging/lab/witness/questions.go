@@ -14,7 +14,8 @@ import (
 type question struct {
 	period
 	user, role, host, account string
-	isEvidence, noIndex       bool
+	tier                      string // only the report has this filter
+	all, isEvidence, noIndex  bool
 	asked                     time.Time
 }
 
@@ -27,6 +28,12 @@ func (q question) flags() string {
 		if filter[1] != "" {
 			flags += " --" + filter[0] + " " + filter[1]
 		}
+	}
+	if q.tier != "" {
+		flags += " --label tier=" + q.tier
+	}
+	if q.all {
+		flags += " --all"
 	}
 	if q.noIndex {
 		flags += " --no-index"
@@ -55,6 +62,7 @@ func (d *driver) randomQuestion(recent int) (q question) {
 	}
 	q.noIndex = d.happens(25)
 	q.isEvidence = d.happens(6)
+	q.all = !q.isEvidence && d.happens(30)
 	if !q.isEvidence && d.happens(45) {
 		q.account = u.account
 		if u.kind == byCommand && d.happens(50) { // the roles' sudo must not count for a command
@@ -79,9 +87,19 @@ type line struct {
 	Command                string
 	CommandStarted         time.Time `json:"command_started"`
 	ExitStatus             *int      `json:"exit_status"`
-	Accesses               []line
-	NotEnforced            []struct{ Host string } `json:"not_enforced"`
-	Verdict                struct {
+	Reason, Ticket, State  string
+	RequestedAt            time.Time `json:"requested_at"`
+	EndedAt                time.Time `json:"ended_at"`
+	EndedBy                string    `json:"ended_by"`
+	MFA                    struct{ Method string }
+	Approvals              []struct {
+		Person string
+		At     time.Time
+	}
+	Grants      []string // the IDs in a report
+	Accesses    []line
+	NotEnforced []struct{ Host string } `json:"not_enforced"`
+	Verdict     struct {
 		State   string
 		Reasons []struct{ Code, Host string }
 	}
@@ -141,6 +159,7 @@ func (d *driver) askOnce(q question) (state string, got labtest.Result) {
 		a.checkEvidence(d.root("desk", "cat "+folder+"/statements/*.json"))
 	default:
 		a.checkRows()
+		a.checkRequests()
 		a.checkModes(last)
 	}
 	return last.Verdict.State, got
@@ -148,6 +167,14 @@ func (d *driver) askOnce(q question) (state string, got labtest.Result) {
 
 // mayBeIncomplete reports whether a fault overlaps a question, or one of the grants in its period.
 func (d *driver) mayBeIncomplete(q question) bool {
+	// A restore may have lost the answer to any request that was pending in the backup.
+	mayBeLost := func(r *request) bool {
+		return !r.isGranted && q.overlaps(r.filed.widened(time.Second)) && slices.ContainsFunc(d.restores, r.filed.since.Before)
+	}
+	if q.all && slices.ContainsFunc(d.requests, mayBeLost) {
+		return true
+	}
+
 	for _, h := range d.hosts {
 		if cmp.Or(q.host, h.name) != h.name {
 			continue

@@ -55,7 +55,11 @@ func (d *driver) replace(h *host) {
 	d.Start(d.t, h.name)
 
 	token := d.newName("token")
-	d.act("dave", "host token %s --label tier=%s -o %s", h.name, pick(d, "db", "web"), token).Want(d.t, 0)
+	h.setTier(pick(d, "db", "web"))
+	d.act("dave", "host token %s --label tier=%s -o %s", h.name, h.tier, token).Want(d.t, 0)
+	if h.isRelabelled {
+		h.tier = ""
+	}
 	d.Put(d.t, h.name, "/root/token", 0o600, d.Get(d.t, "desk", "/home/dave/"+token))
 	d.root(h.name, `systemctl stop pim-hostd.socket pim-hostd; pim-hostd enrol /root/token; systemctl reset-failed
 		systemctl start pim-hostd.socket pim-hostd; pim-hostd enforce`)

@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
@@ -62,6 +63,57 @@ func (d *driver) askReport() {
 		}
 	}
 	d.checkCutOff(find(` cut off: (.*)`, firstPage))
+}
+
+// askNarrowReport checks a report on the time around a recent use, and on its host or a label.
+func (d *driver) askNarrowReport() {
+	around := d.randomQuestion(20)
+	q := question{period: around.period, host: around.host, asked: time.Now()}
+	if d.happens(50) {
+		q.host = ""
+		q.tier = pick(d, "db", "web")
+	}
+	got := d.pim("frank", "audit report --json --out narrow.html %s", q.flags())
+	a := answer{driver: d, q: q, text: "report " + q.flags() + "\n" + got.Out + got.Err}
+	if got.Code == exitMissing { // no such host, or no events, because a use may be logged just after its period
+		isLogged := func(u *use) bool { return q.has(u.at.until.Add(reportingTime)) }
+		if !d.mayBeIncomplete(q) && slices.ContainsFunc(d.required(q), isLogged) {
+			d.fail("the report finds nothing in a period with a use", "%s", a.text)
+		}
+		return
+	}
+	if got.Code != 0 {
+		d.fail("an honest log fails", "%s", a.text)
+		return
+	}
+
+	result := d.decode(got)[0]
+	d.counts["narrow reports: "+result.Verdict.State]++
+	for _, id := range result.Grants {
+		a.rows = append(a.rows, line{ID: id})
+		if !d.mayBeInReport(q, id) {
+			d.fail("the report ignores a filter", "%s\n%s", id, a.text)
+		}
+	}
+	if result.Verdict.State == "verified" {
+		a.checkIDs()
+	}
+}
+
+// mayBeInReport reports whether a grant or session may match a report's hosts and period.
+func (d *driver) mayBeInReport(q question, id string) bool {
+	_, name, _ := strings.Cut(id, "@")
+	covered := &grant{hosts: []string{name}, window: q.period}
+	if i := slices.IndexFunc(d.grants, func(g *grant) bool { return g.id == id }); i >= 0 {
+		covered = d.grants[i]
+	}
+	isInScope := func(h *host) bool {
+		return slices.Contains(covered.hosts, h.name) && cmp.Or(q.host, h.name) == h.name && (q.tier == "" || slices.Contains(h.tiers, q.tier))
+	}
+	// A host with a fault may report the end of a session long after the grant's.
+	isFaulty := func(h *host) bool { return slices.Contains(covered.hosts, h.name) && len(h.faults) > 0 }
+	return slices.ContainsFunc(d.hosts, isInScope) &&
+		(q.overlaps(covered.window.widened(reportingTime)) || slices.ContainsFunc(d.hosts, isFaulty))
 }
 
 // checkCutOff checks that sshd refuses the users whom the report calls cut off.

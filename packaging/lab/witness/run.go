@@ -17,6 +17,8 @@ var Hosts = []string{"db1", "web1", "h3"}
 const (
 	stepsPerRound     = 18
 	questionsPerRound = 55
+	requestsPerRound  = 8 // how many recent requests get a question of their own
+	reportsPerRound   = 6
 	patience          = 2 * time.Minute
 )
 
@@ -37,6 +39,7 @@ type driver struct {
 
 	hosts    []*host
 	grants   []*grant
+	requests []*request
 	uses     []*use
 	backup   string
 	restores []time.Time
@@ -66,9 +69,10 @@ func Play(t *testing.T, lab *labtest.Lab, seed uint64, steps []string) Counts {
 	d := &driver{Lab: lab, t: t, random: rand.New(rand.NewPCG(seed, 0)), counts: Counts{}, began: time.Now()}
 	d.setUp()
 	for _, name := range steps {
-		run := map[string]func(*host){"use": d.useGrant, "command": d.runCommand, "breakglass": d.breakGlass}[name]
+		run := map[string]func(*host){"use": d.useGrant, "command": d.runCommand, "breakglass": d.breakGlass,
+			"request": d.requestInVain}[name]
 		if run == nil {
-			t.Fatalf("unknown step %q: expected use, command or breakglass", name)
+			t.Fatalf("unknown step %q: expected use, command, breakglass or request", name)
 		}
 		run(d.hosts[slices.Index(Hosts, "web1")])
 	}
@@ -76,7 +80,7 @@ func Play(t *testing.T, lab *labtest.Lab, seed uint64, steps []string) Counts {
 	for range 5 * len(steps) {
 		d.ask(d.randomQuestion(len(d.uses)))
 	}
-	d.askReport()
+	d.askAboutRequestsAndReports()
 	return d.counts
 }
 
@@ -109,6 +113,9 @@ func (d *driver) playRound(chosen []step) {
 		for range steps {
 			play(pick(d, weighted...))
 		}
+		for range max(1, steps/4) {
+			play(step{run: (*driver).requestInVain})
+		}
 		for range 3 {
 			d.ask(d.randomQuestion(3))
 		}
@@ -120,6 +127,17 @@ func (d *driver) playRound(chosen []step) {
 	d.repair()
 	for range questionsPerRound {
 		d.ask(d.randomQuestion(pick(d, 20, 20, len(d.uses))))
+	}
+	d.askAboutRequestsAndReports()
+}
+
+func (d *driver) askAboutRequestsAndReports() {
+	ungranted := slices.DeleteFunc(slices.Clone(d.requests), func(r *request) bool { return r.isGranted })
+	for _, r := range ungranted[max(0, len(ungranted)-requestsPerRound):] {
+		d.ask(d.questionAbout(r))
+	}
+	for range reportsPerRound {
+		d.askNarrowReport()
 	}
 	d.askReport()
 }

@@ -30,6 +30,7 @@ type use struct {
 	at     period
 	skew   time.Duration // of the date that break-glass saw
 	wasCut bool
+	tier   string // its host's label at the time; empty if unknown
 
 	caller, account, group string
 	certificate            string // the grant that sshd names
@@ -132,6 +133,7 @@ func (d *driver) note(u use, kind useKind) {
 	}
 	u.kind = kind
 	u.wasCut = u.host.isCut
+	u.tier = u.host.tier
 	d.uses = append(d.uses, &u)
 	d.counts["uses: "+string(kind)]++
 	if kind != byBreakglass && !slices.ContainsFunc(d.grants, func(g *grant) bool { return g.allows(&u) }) {
