@@ -207,6 +207,9 @@ func (g *gathering) extend(s *subject, extensions map[broker.GrantID][]*summary.
 func (g *gathering) finish() (accesscheck.Input, error) {
 	watches := map[statement.HostName][]*subject{}
 	for _, s := range g.subjects {
+		if s.Kind == summary.Ungranted { // no host reports on it
+			continue
+		}
 		if err := g.addSelected(s); err != nil {
 			return accesscheck.Input{}, err
 		}

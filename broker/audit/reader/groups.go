@@ -15,10 +15,7 @@ func groupsOf(accesses []*summary.Access, limit int) (groups [][]*summary.Access
 	var grants []*summary.Access
 	reports := 0
 	for _, a := range accesses {
-		if a.Kind == summary.Ungranted { // no host reports on it
-			continue
-		}
-		if a.Kind != summary.ByGrant {
+		if a.Kind != summary.ByGrant && a.Kind != summary.Ungranted {
 			sessions = append(sessions, []*summary.Access{a})
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/accesscheck"
@@ -124,23 +123,18 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 
 		log := accesscheck.NewLog(in)
 		for _, a := range group {
+			if a.Kind == summary.Ungranted {
+				if verdicts[a], err = g.judgeRequest(log.Trust(), a); err != nil {
+					return verdicts, err
+				}
+				continue
+			}
 			proven := openAccess(log, a, nil)
 			wrong, err := g.checkRow(log.Trust(), a, proven)
 			if err != nil {
 				return verdicts, err
 			}
 			verdicts[a] = proven.Verdict().And(verdict.Of(wrong...))
-		}
-	}
-
-	trust := sync.OnceValue(func() hostverify.Trust { return accesscheck.NewLog(x.shared).Trust() })
-	for _, a := range accesses {
-		if a.Kind == summary.Ungranted {
-			v, err := x.auditLog.judgeRequest(trust(), a)
-			if err != nil {
-				return verdicts, err
-			}
-			verdicts[a] = v
 		}
 	}
 	return verdicts, nil

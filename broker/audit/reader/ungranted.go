@@ -6,21 +6,16 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/summary"
 )
 
 // judgeRequest returns the verdict on a request that, according to the audit log, was not granted.
-func (s *Selection) judgeRequest(trust hostverify.Trust, a *summary.Access) (verdict.Verdict, error) {
-	var events []event.Event
-	for _, index := range a.Events {
-		e, err := s.event(index)
-		if err != nil {
-			return verdict.Verdict{}, err
-		}
-		events = append(events, e)
+func (g *gathering) judgeRequest(trust hostverify.Trust, a *summary.Access) (verdict.Verdict, error) {
+	events, _, err := g.eventsOf(a)
+	if err != nil {
+		return verdict.Verdict{}, err
 	}
 	about := eventcheck.Subject{Holder: fsm.Signer{Person: a.Person, SignIn: a.SignIn.Claims()}, Role: a.Role}
 	if wrong := eventcheck.CheckRequest(trust, about, events); wrong != nil {
@@ -28,6 +23,7 @@ func (s *Selection) judgeRequest(trust hostverify.Trust, a *summary.Access) (ver
 	}
 
 	// The request may have been granted after all: a host says so, or it was pending in a backup that was restored.
+	s := g.auditLog
 	var doubts []verdict.Reason
 	for _, r := range s.missing.found {
 		if r.Grant.Stem() == broker.RequestID(a.ID).Stem() {
