@@ -54,8 +54,14 @@ func NewQuarter(t testing.TB, hosts, grants int, edit func(*policy.Document)) *Q
 	today := time.Now().UTC().AddDate(0, 0, -1)
 	end := time.Date(today.Year(), today.Month()-(today.Month()-1)%3, 1, 0, 0, 0, 0, time.UTC)
 	start := end.AddDate(0, -3, 0)
-	q := &Quarter{Name: fmt.Sprintf("%d-Q%d", start.Year(), start.Month()/3+1), Start: statement.TimeOf(start),
-		End: statement.TimeOf(end), Dir: t.TempDir(), hostKeys: map[statement.HostName]ssh.Signer{}}
+	q := NewPeriod(t, statement.TimeOf(start), statement.TimeOf(end), hosts, grants, edit)
+	q.Name = fmt.Sprintf("%d-Q%d", start.Year(), start.Month()/3+1)
+	return q
+}
+
+// NewPeriod is NewQuarter for any period. The log begins one day before it.
+func NewPeriod(t testing.TB, start, end statement.Time, hosts, grants int, edit func(*policy.Document)) *Quarter {
+	q := &Quarter{Start: start, End: end, Dir: t.TempDir(), hostKeys: map[statement.HostName]ssh.Signer{}}
 
 	q.Deployment = brokertest.New(t, func(doc *policy.Document) {
 		brokertest.WithLoadPeople(doc)

@@ -24,7 +24,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-var sample = flag.String("sample", "", "write the report of a quarter with 600 hosts to this `file`, to look at it")
+var sample = flag.String("sample", "", "write the report of a year, or of a quarter with 600 hosts, to this `file`; choose one with -run")
 
 // eventfulQuarter is a signed audit log with something for each section of the report.
 type eventfulQuarter struct {
