@@ -31,14 +31,14 @@ func (s *Server) refuseArchived(kind broker.Kind) error {
 		"the events before %d were moved to the archive and are no longer on this broker", s.cluster.First())
 }
 
-// checkAuditLogReader checks that the caller is an auditor or operator, and then passes the state to the callback.
-func (s *Server) checkAuditLogReader(r *http.Request, look func(*fsm.State)) error {
+// checkAuditLogReader checks that the caller is an auditor or operator, and then runs the callback.
+func (s *Server) checkAuditLogReader(r *http.Request, look func(personRead)) error {
 	return s.readAsCaller(r, func(a personRead) error {
 		stranger := broker.Refusef(broker.Denied, "ask an auditor", "%s is not an auditor or an operator", a.person)
 		if err := a.requireAdmin(stranger); err != nil {
 			return err
 		}
-		look(a.state)
+		look(a)
 		return nil
 	})
 }
@@ -46,8 +46,8 @@ func (s *Server) checkAuditLogReader(r *http.Request, look func(*fsm.State)) err
 // archived answers GET /v1/archived.
 func (s *Server) archived(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var answer api.Archived
-	err := s.checkAuditLogReader(r, func(state *fsm.State) {
-		if all := state.Archived(); len(all) > 0 {
+	err := s.checkAuditLogReader(r, func(a personRead) {
+		if all := a.state.Archived(); len(all) > 0 {
 			answer.Newest = &all[len(all)-1].Proof
 		}
 	})
@@ -59,7 +59,7 @@ func (s *Server) archived(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 // carryover answers GET /v1/carryover.
 func (s *Server) carryover(w http.ResponseWriter, r *http.Request) (any, error) {
-	if err := s.checkAuditLogReader(r, func(*fsm.State) {}); err != nil {
+	if err := s.checkAuditLogReader(r, func(personRead) {}); err != nil {
 		return nil, err
 	}
 	return nil, s.sendCarryover(w, r)

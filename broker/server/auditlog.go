@@ -66,7 +66,7 @@ func (s *Server) checkAuditLogAccess(r *http.Request, entries bool) error {
 			return nil
 		})
 	}
-	return s.checkAuditLogReader(r, func(*fsm.State) {})
+	return s.checkAuditLogReader(r, func(personRead) {})
 }
 
 // awaitCheckpoint waits briefly until a newly started broker has signed its first audit log checkpoint.

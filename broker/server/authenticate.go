@@ -107,8 +107,12 @@ func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personR
 			}
 			s.lastReadAt.Store(int64(now))
 			doc := state.ChainFor(reader, now).Current()
-			return ask(personRead{state: state, doc: doc, now: now, person: reader.Person, signer: reader,
+			err = ask(personRead{state: state, doc: doc, now: now, person: reader.Person, signer: reader,
 				byPasskey: shown.byPasskey()})
+			if err != nil && reader.HasRights(doc) { // anybody may be able to get an SSO login without rights
+				return userError{err, reader.Person}
+			}
+			return err
 		})
 	})
 }

@@ -127,24 +127,26 @@ func (s *Server) readPiece(r *http.Request) (recordingstore.Verified, error) {
 	return piece, err
 }
 
-// checkReadsRecordings lets a caller download recordings only if the caller may read the audit log. Being the grant's
-// holder or approver is not enough. Although recordings are encrypted, such a user could keep a copy and read it if a
-// decryption key ever leaked.
-func (s *Server) checkReadsRecordings(r *http.Request) error { return s.checkAuditLogAccess(r, true) }
-
 func (s *Server) recordings(_ http.ResponseWriter, r *http.Request) (any, error) {
 	query, err := recordingQuery(r)
-	if err = cmp.Or(s.checkReadsRecordings(r), err); err != nil {
+	if err = cmp.Or(s.checkAuditLogAccess(r, true), err); err != nil {
 		return nil, err
 	}
 	return s.pieces.Recordings(r.Context(), query)
 }
 
+// piecesOf lets a caller download a recording only if the caller may read the audit log. Being the grant's holder or
+// approver is not enough. Although recordings are encrypted, such a user could keep a copy and read it if a decryption
+// key ever leaked.
+//
+// It logs every page, without a limit, because a caller could otherwise skip the page that is logged or use up the limit.
 func (s *Server) piecesOf(_ http.ResponseWriter, r *http.Request) (any, error) {
 	of, after, err := piecesQuery(r)
-	if err = cmp.Or(s.checkReadsRecordings(r), err); err != nil {
+	var person statement.Person
+	if err = cmp.Or(s.checkAuditLogReader(r, func(a personRead) { person = a.person }), err); err != nil {
 		return nil, err
 	}
+	s.log.Info("a user downloads a recording", "person", person, "recording", of, "from", s.source(r))
 	return s.pieces.Pieces(r.Context(), of, after)
 }
 

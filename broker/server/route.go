@@ -72,14 +72,6 @@ func (g checkedRoute) maxValues() int {
 	return 1
 }
 
-// logFailure logs internal and Unavailable errors, whose causes the response may not show. It ignores ordinary
-// refusals.
-func (s *Server) logFailure(r *http.Request, err error) {
-	if err != nil && (broker.KindOf(err) == "" || broker.KindOf(err) == broker.Unavailable) {
-		s.log.Warn("request failed", "method", r.Method, "path", r.URL.Path, "error", err)
-	}
-}
-
 func answerError(w http.ResponseWriter, err error) {
 	status, problem := api.ProblemOf(err)
 	_ = answerWith(w, status, problem) // an error means that the connection is closed

@@ -162,6 +162,8 @@ type Server struct {
 	// This limits how often a refusal is written to the audit log, for SSO users who are blocked or have no rights.
 	refusals     ratelimit.Limiter
 	refusalSums  refusalSums
+	errorLines   ratelimit.Limiter // see logFailure
+	omittedLines atomic.Uint64     // lines that errorLines refused since the last one that it allowed
 	providers    providers
 	lastSeen     lastSeen
 	history      *history.History
@@ -189,6 +191,7 @@ func New(config Config) *Server {
 		sending:  newAddressSlots(maxLargeAnswers),
 		endKeys:  ratelimit.Limiter{KeepAll: true},
 		refusals: ratelimit.Limiter{KeepAll: true, Burst: refusalBurst, Refill: refusalRefill}, poolNetworks: ratelimit.ForNetworks(),
+		errorLines: ratelimit.Limiter{KeepAll: true, Burst: errorBurst, Refill: errorRefill},
 		providers:  providers{wake: make(chan struct{}, 1)},
 		keyPipes:   keyPipes{slots: newAddressSlots(maxKeyPipes), byHost: ratelimit.Limiter{KeepAll: true}},
 		formerKeys: config.FormerSeeds, mailboxes: config.Mailboxes,
@@ -301,8 +304,8 @@ func (s *Server) readState(ctx context.Context, ask func(*fsm.State) error) erro
 	return cmp.Or(err, refused)
 }
 
-// Malformed returns how many HTTP requests lacked a validly signed message in their body or headers. Such requests are
-// only counted, and never logged.
+// Malformed returns how many HTTP requests lacked a validly signed message in their body or headers. Such requests never
+// reach the audit log.
 func (s *Server) Malformed() uint64 { return s.malformed.Load() }
 
 // ConnectedHosts returns how many hosts this broker served during the last three heartbeat intervals.

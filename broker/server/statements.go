@@ -19,8 +19,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// statements answers POST /v1/statements, which submits one signed message. A malformed or badly signed body is only
-// counted, while the refusal of an authentic message becomes an event in the audit log.
+// statements answers POST /v1/statements, which submits one signed message. Only the refusal of an authentic message
+// becomes an event in the audit log, and never that of a malformed or badly signed one.
 //
 // A follower forwards the message to the leader.
 func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error) {
