@@ -73,6 +73,10 @@ func (a *Access) Reasons(r Remark) []verdict.Reason {
 	if r.Kind == Running {
 		reason.VerifiedUpTo = a.VerifiedUpTo[r.Host]
 	}
+	isRemoved := func(m *machine) bool { return m.Name == r.Host && m.Retired != 0 }
+	if slices.Contains([]Kind{Running, Cut, Unanchored}, r.Kind) && slices.ContainsFunc(a.machines, isRemoved) {
+		reason.Next = verdict.NextForRemovedHost
+	}
 	return []verdict.Reason{reason}
 }
 

@@ -172,3 +172,24 @@ func TestASudoRunBelongsToTheGrantThatAllowedIt(t *testing.T) {
 		}
 	})
 }
+
+func TestNobodyIsToldToWaitForARemovedHost(t *testing.T) {
+	for name, now := range map[string]statement.Seconds{"during the grant": 100, "after the grant": statement.Day} {
+		t.Run(name, func(t *testing.T) {
+			s := newStory(t)
+			s.reports = s.reports[:2]
+			s.in.Now = s.at(now)
+			advisesHostShow := func() bool {
+				s.read()
+				return strings.Contains(fmt.Sprint(s.access.Verdict().Reasons), "host show db1")
+			}
+			if !advisesHostShow() {
+				t.Errorf("an enrolled host should be checked: %v", s.access.Verdict())
+			}
+			s.remove("dave", 90)
+			if advisesHostShow() || !strings.Contains(fmt.Sprint(s.access.Verdict()), "no longer enrolled") {
+				t.Errorf("a removed host cannot be checked: %v", s.access.Verdict())
+			}
+		})
+	}
+}

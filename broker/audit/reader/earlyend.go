@@ -170,6 +170,9 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 	for _, host := range end.Unconfirmed {
 		reason := g.reason(EndUnconfirmed, host.Host, "%s has not confirmed the end of %s", host.Host, g.id)
 		reason.Until = end.Until
+		if host.Listing != string(fsm.HostEnrolled) {
+			reason.Next = verdict.NextForRemovedHost
+		}
 		reasons = append(reasons, reason)
 	}
 	if g.grant.HasOpenHosts() {

@@ -130,6 +130,9 @@ func TestWhichHostsMustConfirmAnEnd(t *testing.T) {
 				slices.Contains(end.Disputed, "db2") != c.isDisputed {
 				t.Errorf("%+v", end)
 			}
+			if saysRemoved := end.Verdict.Reasons[0].Next == verdict.NextForRemovedHost; saysRemoved != c.hasLeft {
+				t.Errorf("wrong advice: %v", end.Verdict)
+			}
 		})
 	}
 }

@@ -13,6 +13,9 @@ const (
 	verifyLog     = "run pim-ssh audit verify"
 )
 
+// NextForRemovedHost replaces any advice to wait for a host or to check its connection, if it is no longer enrolled.
+const NextForRemovedHost = "the host is no longer enrolled, so see its own logs for that time"
+
 // nextSteps holds the advice shown to users for each cause of an "incomplete" verdict. HOST is replaced with the name
 // of the host concerned.
 var nextSteps = map[Code]string{
