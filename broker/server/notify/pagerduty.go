@@ -43,6 +43,9 @@ func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
 	key := slices.IndexFunc(path, routingKey.MatchString)
 	severity := cmp.Or(o["severity"], "error")
 	switch {
+	case u.Scheme == "pagerduty+http" && isLoopback(u.Hostname()): // elsewhere it may be delivering pages, over TLS
+		return channel{}, errors.New("PagerDuty destinations always use TLS: use pagerduty+https://, or generic+http:// " +
+			"for a local receiver")
 	case key < 0:
 		return channel{}, errors.New("expected a PagerDuty integration key of 32 characters, alone or as pagerduty://HOST/KEY")
 	case cmp.Or(o["action"], "trigger") != "trigger":

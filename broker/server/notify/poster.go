@@ -63,11 +63,13 @@ func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 }
 
 func checkLoopback(u *url.URL) error {
-	if host := u.Hostname(); u.Scheme == "http" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+	if u.Scheme == "http" && !isLoopback(u.Hostname()) {
 		return errors.New("http is allowed only for loopback addresses: use https")
 	}
 	return nil
 }
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // defaultPath gives a path to a URL that has none.
 func (p *poster) defaultPath(path string) {
