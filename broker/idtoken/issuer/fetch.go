@@ -45,6 +45,7 @@ func newClient(roots *x509.CertPool, ca string, dial Dial) (*http.Client, error)
 		DisableKeepAlives:      true,
 		MaxResponseHeaderBytes: 64 << 10,
 		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12},
+		TLSHandshakeTimeout:    timeout, // a handshake outlives its request
 	}
 	if dial == nil {
 		transport.Proxy = http.ProxyFromEnvironment

@@ -117,3 +117,11 @@ func FuzzParseKeySet(f *testing.F) {
 		}
 	})
 }
+
+func TestAConnectionToASilentServerIsClosed(t *testing.T) {
+	client, err := issuer.HTTPClient("", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	brokertest.CheckClosesSilentConnection(t, client)
+}

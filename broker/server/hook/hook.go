@@ -97,6 +97,7 @@ func NewCaller(random io.Reader) *Caller {
 			Transport: &http.Transport{
 				DialContext: (&net.Dialer{Timeout: hookTimeout}).DialContext, DisableKeepAlives: true,
 				DisableCompression:     true,
+				TLSHandshakeTimeout:    hookTimeout, // a handshake outlives its request
 				MaxResponseHeaderBytes: maxHookAnswer,
 			},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

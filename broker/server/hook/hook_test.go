@@ -251,3 +251,7 @@ func TestAQuestionAboutTooManyHostsIsRefused(t *testing.T) {
 		t.Error("a question has no bound")
 	}
 }
+
+func TestAConnectionToASilentServerIsClosed(t *testing.T) {
+	brokertest.CheckClosesSilentConnection(t, NewCaller(nil).client)
+}

@@ -34,7 +34,9 @@ const (
 func newHTTPSender(config *tls.Config, authorization string, secrets []string) httpSender {
 	s := httpSender{
 		client: &http.Client{
-			Transport:     &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute},
+			// A TLS handshake outlives its request, so it needs a timeout of its own.
+			Transport: &http.Transport{TLSClientConfig: config, TLSHandshakeTimeout: sendTimeout,
+				Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute},
 			CheckRedirect: checkRedirect,
 		},
 		header:  http.Header{"User-Agent": {"pim-brokerd"}, "Content-Type": {"application/json"}},

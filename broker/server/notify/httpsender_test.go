@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"pim-ssh/broker/brokertest"
 )
 
 // eachHTTPSender runs a test with a chat, a signed webhook and a SIEM export, all at the mock bot.corp.example.
@@ -107,4 +109,8 @@ func TestIsSameServer(t *testing.T) {
 			t.Errorf("%s: want %v", pair, want)
 		}
 	}
+}
+
+func TestAConnectionToASilentServerIsClosed(t *testing.T) {
+	brokertest.CheckClosesSilentConnection(t, newHTTPSender(nil, "", nil).client)
 }
