@@ -12,6 +12,7 @@ import (
 	"filippo.io/age"
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/testcache"
 )
@@ -35,11 +36,17 @@ type cliUser struct {
 
 func (r *testCluster) person(person statement.Person) *cliUser {
 	r.t.Helper()
-	d := &cliUser{r.t, r.t.TempDir(), cli(r.t)}
+	return r.personWith(cli(r.t), r.deployment.Chain, person)
+}
+
+// personWith returns a user who has joined with a given build of pim-ssh and signed policy file.
+func (r *testCluster) personWith(program string, chain policy.Chain, person statement.Person) *cliUser {
+	r.t.Helper()
+	d := &cliUser{r.t, r.t.TempDir(), program}
 	block, err := ssh.MarshalPrivateKey(r.deployment.PrivateKeys[person], "")
 	r.must(err)
 	key := write(r.t, d.dir, "key", string(pem.EncodeToMemory(block)))
-	if _, talk, code := d.run("join", r.chainFile(d.dir, r.deployment.Chain), "--person", string(person), "--key",
+	if _, talk, code := d.run("join", r.chainFile(d.dir, chain), "--person", string(person), "--key",
 		key); code != 0 {
 		r.t.Fatalf("%s cannot join:\n%s", person, talk)
 	}

@@ -2,16 +2,12 @@ package main
 
 import (
 	"flag"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/packaging/test/testcache"
 )
 
 var quarterKeep = flag.String("quarter.keep", "", "copy BenchmarkQuarter's logs and auditors' files to this `directory`")
@@ -35,7 +31,7 @@ func TestTheReportOfAGeneratedQuarterIsVerified(t *testing.T) {
 }
 
 // BenchmarkQuarter writes the report of a quarter with a million sudo runs, and of one with a tenth of the hosts, grants
-// and runs. The floor is audit verify. Both commands read a copy of the log from disk.
+// and runs. The command reads a copy of the log from disk.
 func BenchmarkQuarter(b *testing.B) {
 	rusage := buildRusage(b)
 	run := func(name string, hosts, grants int) {
@@ -46,10 +42,9 @@ func BenchmarkQuarter(b *testing.B) {
 				keepCopy(b, q.Dir, filepath.Join(*quarterKeep, name, "record"))
 				keepCopy(b, frank.dir, filepath.Join(*quarterKeep, name))
 			}
-			for _, command := range [][]string{{"verify"}, {"report", "--quarter", q.Name}} {
-				words := slices.Concat([]string{frank.cli, "audit"}, command, []string{"--dir", q.Dir, "--require-complete"})
-				reportUsage(b, command[0], frank.command(rusage, words...))
-			}
+			used := measureUsage(b, frank.command(rusage, frank.cli, "audit", "report", "--quarter", q.Name, "--dir", q.Dir,
+				"--require-complete"))
+			used.report(b, "report")
 			b.ReportMetric(float64(q.State.Index()), "events")
 		})
 	}
@@ -61,31 +56,4 @@ func keepCopy(b *testing.B, from, to string) {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		b.Fatal(err)
 	}
-}
-
-func buildRusage(b *testing.B) string {
-	rusage := filepath.Join(b.TempDir(), "rusage")
-	var build testcache.Build
-	if err := build.Compile(rusage, "../../packaging/lab/testdata/rusage"); err != nil {
-		b.Fatal(err)
-	}
-	return rusage
-}
-
-// reportUsage runs the program rusage, and reports its figures under a name.
-func reportUsage(b *testing.B, name string, rusage *exec.Cmd) {
-	var output strings.Builder
-	rusage.Stderr = &output
-	rusage.Env = append(rusage.Env, "GOGC=100")
-	figures, err := rusage.Output()
-	if err != nil {
-		b.Fatalf("%s: %v\n%.3000s", name, err, &output)
-	}
-	var wall, cpu, peak float64
-	if _, err := fmt.Sscan(string(figures), &wall, &cpu, &peak); err != nil {
-		b.Fatal(err)
-	}
-	b.ReportMetric(wall/1000, name+"-s")
-	b.ReportMetric(cpu/1000, name+"-cpu-s")
-	b.ReportMetric(peak, name+"-MB")
 }

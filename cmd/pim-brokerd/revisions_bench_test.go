@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"os"
 	"path/filepath"
@@ -9,8 +10,8 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -21,41 +22,77 @@ var verifyRevisions = flag.Int("verify.revisions", 2000, "the number of revision
 // BenchmarkVerifyRevisions runs audit verify against a broker whose log ends with 2 000 revisions of a policy with 1 000
 // users. Nothing comes between them, so each bundle of 256 events is as large as it can be.
 func BenchmarkVerifyRevisions(b *testing.B) {
-	r := newTestClusterOf(b, []statement.BrokerName{"b1"}, b.TempDir(), os.Args[0], func(*policy.Document) {})
-	frank := r.person("frank")
-	r.stop("b1")
-	events := r.addRevisions(r.brokers["b1"].dir, *verifyRevisions)
-	r.start("b1")
-	r.awaitPublished("b1", events)
-	frank.mustRun(0, "status") // fetches the revisions
-	reportUsage(b, "verify", frank.command(buildRusage(b), frank.cli, "audit", "verify", "--require-complete"))
+	r := newBrokerWithPast(b, os.Args[0], event.Rules, withRevisions(*verifyRevisions))
+	frank := r.auditorWith(cli(b))
+	measureUsage(b, frank.command(buildRusage(b), frank.cli, "audit", "verify", "--require-complete")).report(b, "verify")
 }
 
-// addRevisions writes to the disk of a broker that is alone, because a running one limits a steward's rate. It returns
-// the size of the log.
-func (r *testCluster) addRevisions(dir string, revisions int) uint64 {
+// auditorWith returns an auditor who has joined under the first revision, and has fetched the others since.
+func (r *testCluster) auditorWith(program string) *cliUser {
+	frank := r.personWith(program, r.deployment.Chain.Until(1), "frank")
+	frank.mustRun(0, "status")
+	return frank
+}
+
+// past writes an audit log straight to a broker's disk, because a running broker limits a signer's rate, and cannot
+// backdate events.
+type past struct {
+	*testCluster
+	live *logtest.Live
+	log  *storage.EventLog
+}
+
+// newBrokerWithPast starts a single broker whose audit log began 12 hours ago, with the enrolment of web1 and whatever
+// write adds. It returns when the broker has published and indexed that log.
+func newBrokerWithPast(b *testing.B, build string, rules int, write func(past)) *testCluster {
+	r := bootstrapTestCluster(b, []statement.BrokerName{"b1"}, b.TempDir(), build, func(*policy.Document) {})
+	dir := r.brokers["b1"].dir
 	log, err := storage.OpenEvents(dir)
 	r.must(err)
-	defer log.Close()
-	_, state := r.readFirstEvents(log)
-	d := r.deployment
-	doc := d.NextPolicy(brokertest.WithLoadPeople)
-	for range revisions {
-		command, err := fsm.CommandFor(d.SignPolicy(doc, "dave"), brokertest.Now())
-		r.must(err)
-		decided, err := fsm.Decide(state, command.WithRulesOf(state))
-		r.must(err)
-		for _, e := range decided.Events {
-			leaf, err := event.Encode(e)
-			r.must(err)
-			r.must(log.Append(state.Index(), [][]byte{leaf}))
-			fsm.Evolve(state, e)
-		}
-		d.Chain = state.Chain()
-		doc = d.Chain.Next(doc, doc.Expires+1)
+	r.deployment.Time = brokertest.Now().Add(-12 * 3600)
+	p := past{r, logtest.NewLiveUnder(b, r.deployment, rules), log}
+	p.enrol("web1")
+	write(p)
+	r.must(errors.Join(log.Close(), writeSnapshot(dir, p.live.State)))
+	r.deployment.Time = 0
+
+	r.start("b1")
+	r.awaitPublished("b1", p.live.State.Index())
+	return r
+}
+
+// file decides a signed message, and appends its events to the broker's log.
+func (p past) file(proofs ...statement.Proof) {
+	for _, proof := range proofs {
+		p.live.File(proof)
 	}
-	r.must(writeSnapshot(dir, state))
-	return state.Index()
+	p.must(p.log.Append(p.log.Len(), p.live.Leaves))
+	p.live.Leaves = nil
+}
+
+// enrol adds a host, and its report that it is ready.
+func (p past) enrol(name statement.HostName) {
+	identity := brokertest.Key(p.t)
+	ready := statement.Report{Head: p.deployment.Head(statement.KindReport, ""), Sequence: 1, What: statement.HostReady,
+		Mode: statement.Enforcing, Version: "0.6.0", Service: "pim-hostd", At: p.deployment.Time}
+	ready.Host = name
+	report, err := statement.Sign(ready, identity)
+	p.must(err)
+	p.file(p.deployment.Enrolment(name, "web", identity), report)
+}
+
+// withRevisions writes revisions of a policy with 1 000 users, one a second.
+func withRevisions(revisions int) func(past) {
+	return func(p past) {
+		d := p.deployment
+		doc := d.NextPolicy(brokertest.WithLoadPeople)
+		for range revisions {
+			d.Time++
+			p.file(d.SignPolicy(doc, "dave"))
+			d.Chain = p.live.State.Chain()
+			doc = d.Chain.Next(doc, doc.Expires+1)
+		}
+	}
 }
 
 // awaitPublished waits longer than waitFor, because the broker first verifies and indexes every revision.

@@ -102,6 +102,17 @@ func newTestClusterWith(t testing.TB, dir, build string, change func(*policy.Doc
 
 func newTestClusterOf(t testing.TB, names []statement.BrokerName, dir, build string, change func(*policy.Document)) *testCluster {
 	t.Helper()
+	r := bootstrapTestCluster(t, names, dir, build, change)
+	for _, name := range r.names {
+		r.start(name)
+	}
+	r.enrolWeb1()
+	return r
+}
+
+// bootstrapTestCluster returns brokers that are ready for their first start.
+func bootstrapTestCluster(t testing.TB, names []statement.BrokerName, dir, build string, change func(*policy.Document)) *testCluster {
+	t.Helper()
 	if test, is := t.(*testing.T); is {
 		test.Parallel()
 	}
@@ -136,10 +147,6 @@ func newTestClusterOf(t testing.TB, names []statement.BrokerName, dir, build str
 			}
 		}
 	})
-	for _, name := range r.names {
-		r.start(name)
-	}
-	r.enrolWeb1()
 	return r
 }
 

@@ -14,14 +14,18 @@ import (
 type Live struct {
 	t      testing.TB
 	now    func() statement.Time
+	rules  int // of the first event
 	State  *fsm.State
 	Leaves [][]byte
 	grown  chan struct{}
 }
 
 // NewLive returns a log that holds the policy of d.
-func NewLive(t testing.TB, d *brokertest.Deployment) *Live {
-	g := &Live{t: t, now: d.Clock, State: fsm.NewState(), grown: make(chan struct{})}
+func NewLive(t testing.TB, d *brokertest.Deployment) *Live { return NewLiveUnder(t, d, event.Rules) }
+
+// NewLiveUnder is NewLive for a deployment that was founded under a given rules version, such as an older release's.
+func NewLiveUnder(t testing.TB, d *brokertest.Deployment, rules int) *Live {
+	g := &Live{t: t, now: d.Clock, rules: rules, State: fsm.NewState(), grown: make(chan struct{})}
 	for _, p := range d.Chain.Proofs() {
 		g.File(p)
 	}
@@ -41,7 +45,11 @@ func (g *Live) File(p statement.Proof) {
 // Decide runs a command through the brokers' state machine, and appends the resulting events to the log.
 func (g *Live) Decide(command fsm.Command) {
 	g.t.Helper()
-	decided, err := fsm.Decide(g.State, command.WithRulesOf(g.State))
+	command = command.WithRulesOf(g.State)
+	if g.State.Index() == 0 {
+		command.Rules = g.rules
+	}
+	decided, err := fsm.Decide(g.State, command)
 	if err != nil && len(decided.Events) == 0 {
 		g.t.Fatal(err)
 	}

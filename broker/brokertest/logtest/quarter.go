@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -50,17 +51,26 @@ type step struct {
 
 // NewQuarter plans a quarter. Edit, if it is not nil, changes the first policy. Add more with At, and then call Write.
 func NewQuarter(t testing.TB, hosts, grants int, edit func(*policy.Document)) *Quarter {
+	return NewQuarterUnder(t, event.Rules, hosts, grants, edit)
+}
+
+// NewQuarterUnder is NewQuarter under a given rules version, such as an older release's.
+func NewQuarterUnder(t testing.TB, rules, hosts, grants int, edit func(*policy.Document)) *Quarter {
 	// Count from yesterday, because the reports that prove a quarter complete arrive only on the day after it ends.
 	today := time.Now().UTC().AddDate(0, 0, -1)
 	end := time.Date(today.Year(), today.Month()-(today.Month()-1)%3, 1, 0, 0, 0, 0, time.UTC)
 	start := end.AddDate(0, -3, 0)
-	q := NewPeriod(t, statement.TimeOf(start), statement.TimeOf(end), hosts, grants, edit)
+	q := newPeriod(t, rules, statement.TimeOf(start), statement.TimeOf(end), hosts, grants, edit)
 	q.Name = fmt.Sprintf("%d-Q%d", start.Year(), start.Month()/3+1)
 	return q
 }
 
 // NewPeriod is NewQuarter for any period. The log begins one day before it.
 func NewPeriod(t testing.TB, start, end statement.Time, hosts, grants int, edit func(*policy.Document)) *Quarter {
+	return newPeriod(t, event.Rules, start, end, hosts, grants, edit)
+}
+
+func newPeriod(t testing.TB, rules int, start, end statement.Time, hosts, grants int, edit func(*policy.Document)) *Quarter {
 	q := &Quarter{Start: start, End: end, Dir: t.TempDir(), hostKeys: map[statement.HostName]ssh.Signer{}}
 
 	q.Deployment = brokertest.New(t, func(doc *policy.Document) {
@@ -71,7 +81,7 @@ func NewPeriod(t testing.TB, start, end statement.Time, hosts, grants int, edit 
 	})
 	q.AddLoadKeys()
 	q.Time = q.Start.Add(-statement.Day)
-	q.Live = NewLive(t, q.Deployment)
+	q.Live = NewLiveUnder(t, q.Deployment, rules)
 
 	for n := range hosts {
 		q.Hosts = append(q.Hosts, q.enrol(n))
