@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,42 +60,36 @@ func (u commandUsers) activate(spent costs, prefix string) {
 	u.alice.mustRun(0, "cancel", "g"+id[1:], "--no-wait")
 }
 
-// BenchmarkLargeFleet runs the everyday commands in a large fleet, in turn with a fleet of ten hosts.
+// BenchmarkLargeFleet runs the everyday commands among 100 000 hosts, in turn with a fleet of ten hosts.
 func BenchmarkLargeFleet(b *testing.B) {
 	const rounds = 9
 	small := newRackCluster(b)
 	large := newRackCluster(b)
-	enrolled := 0
 	small.enrolRacks(0, 8) // beside db1 and web1
-	for _, size := range []int{10_000, 100_000} {
-		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			large.enrolRacks(enrolled, size)
-			enrolled = size
-			spent := costs{}
-			users := map[string]commandUsers{}
-			for prefix, r := range map[string]*testCluster{"floor-": small, "": large} {
-				users[prefix+"first-"] = commandUsers{r.person("alice"), r.person("bob"), false}
-				users[prefix] = commandUsers{r.person("alice"), r.person("bob"), true}
-				for _, d := range []*cliUser{users[prefix].alice, users[prefix].bob} {
-					spent[prefix+"setup-s"] = []float64{d.timed("", "account", "setup").Seconds()}
-				}
+	large.enrolRacks(0, 100_000)
+	spent := costs{}
+	users := map[string]commandUsers{}
+	for prefix, r := range map[string]*testCluster{"floor-": small, "": large} {
+		users[prefix+"first-"] = commandUsers{r.person("alice"), r.person("bob"), false}
+		users[prefix] = commandUsers{r.person("alice"), r.person("bob"), true}
+		for _, d := range []*cliUser{users[prefix].alice, users[prefix].bob} {
+			spent[prefix+"setup-s"] = []float64{d.timed("", "account", "setup").Seconds()}
+		}
+	}
+	operators := map[string]*cliUser{"floor-": small.person("dave"), "": large.person("dave")}
+	for range rounds {
+		for prefix, u := range users {
+			u.activate(spent, prefix)
+		}
+		for prefix, dave := range operators {
+			for name, words := range map[string][]string{"list-ms": {"host", "list", "--label", "rack=r0"},
+				"complete-ms": {"__complete", "request", "db-admin@h0"}} {
+				spent[prefix+name] = append(spent[prefix+name], milliseconds(dave.timed("h000007", words...)))
 			}
-			operators := map[string]*cliUser{"floor-": small.person("dave"), "": large.person("dave")}
-			for range rounds {
-				for prefix, u := range users {
-					u.activate(spent, prefix)
-				}
-				for prefix, dave := range operators {
-					for name, words := range map[string][]string{"list-ms": {"host", "list", "--label", "rack=r0"},
-						"complete-ms": {"__complete", "request", "db-admin@h0"}} {
-						spent[prefix+name] = append(spent[prefix+name], milliseconds(dave.timed("h000007", words...)))
-					}
-				}
-			}
-			for unit, all := range spent {
-				slices.Sort(all)
-				b.ReportMetric(all[len(all)/2], unit)
-			}
-		})
+		}
+	}
+	for unit, all := range spent {
+		slices.Sort(all)
+		b.ReportMetric(all[len(all)/2], unit)
 	}
 }

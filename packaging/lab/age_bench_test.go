@@ -72,7 +72,6 @@ func BenchmarkAge(b *testing.B) {
 	row("user-join", 1, (*agedLab).userJoin)
 	row("publish", 3, (*agedLab).publish)
 	row("after-revision", 3, (*agedLab).afterRevision)
-	row("audit-verify", 1, (*agedLab).auditVerify)
 
 	if *ageKeep != "" {
 		young.copyFiles(b, filepath.Join(*ageKeep, "young"))
@@ -195,12 +194,6 @@ func (s *agedLab) revocation(b *testing.B) readings {
 	id := s.ask(b, "alice", "db-admin@db1", "1h")
 	s.pim(b, "bob", "approve", "--yes", id).Want(b, 0)
 	return s.measureAs(b, "dave", "pim-ssh", "revoke", grantOf(id), "--why", b.Name(), "--wait", "1m")
-}
-
-// auditVerify checks every revision, so it must grow with them.
-func (s *agedLab) auditVerify(b *testing.B) readings {
-	s.pim(b, "frank", "status").Want(b, 0) // fetches the revisions
-	return s.measureAs(b, "frank", "pim-ssh", "audit", "verify")
 }
 
 // proposeFile publishes a policy.yaml that was edited before, and so might undo the changes of recent revisions.

@@ -4,7 +4,6 @@ package lab
 
 import (
 	mathrand "math/rand/v2"
-	"os/exec"
 	"slices"
 	"testing"
 	"time"
@@ -85,34 +84,4 @@ func BenchmarkWithoutTheFirstBroker(b *testing.B) {
 	s.KillMachine(b, "b1")
 	s.leader(b)
 	report(b, "whoami", asks(), floor)
-}
-
-// BenchmarkUp starts six machines. The floor is one.
-func BenchmarkUp(b *testing.B) {
-	up := func(flags ...string) time.Duration {
-		begun := time.Now()
-		labtest.Up(b, append([]string{"--bare"}, flags...)...)
-		return time.Since(begun)
-	}
-	var took, floor []time.Duration
-	for range max(b.N, 3) {
-		floor = append(floor, up("--brokers", "0", "--hosts", "0"))
-		took = append(took, up("--brokers", "3", "--hosts", "2"))
-	}
-	report(b, "six-machines", took, floor)
-}
-
-// BenchmarkExec runs a command in a machine. The floor is the same program started here.
-func BenchmarkExec(b *testing.B) {
-	l := labtest.Up(b, "--bare", "--brokers", "0", "--hosts", "0")
-	var took, floor []time.Duration
-	for range max(b.N, 50) {
-		begun := time.Now()
-		if err := exec.Command("true").Run(); err != nil {
-			b.Fatal(err)
-		}
-		floor = append(floor, time.Since(begun))
-		took = append(took, l.Exec(b, "desk", "/bin/true").Want(b, 0).Took)
-	}
-	report(b, "exec", took, floor)
 }

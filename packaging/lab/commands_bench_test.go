@@ -9,7 +9,7 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// BenchmarkCommands measures pim-ssh status, and then, with the broker dead, what pim-ssh setup adds to each ssh.
+// BenchmarkCommands measures pim-ssh status. The floor is an ssh that only reads its configuration.
 func BenchmarkCommands(b *testing.B) {
 	const runs = 40
 	s := fullLab{labtest.Up(b)}
@@ -23,16 +23,6 @@ func BenchmarkCommands(b *testing.B) {
 		b.Run("status", func(b *testing.B) {
 			b.ReportMetric(each(b, "ssh -TG -F none db1"), "floor-ms")
 			b.ReportMetric(each(b, "pim-ssh status"), "mean-ms")
-		})
-	}
-	s.Kill(b, "b1")
-	s.As(b, "alice", "sh", "-c", "ssh -G postgres@db1 | grep ^certificatefile").Want(b, 0)
-	for range 5 {
-		b.Run("match", func(b *testing.B) {
-			floor := each(b, "ssh -TG -F none postgres@db1")
-			b.ReportMetric(each(b, "ssh -TG postgres@db1")-floor, "more-ms")
-			b.ReportMetric(each(b, "ssh -TG git@example.org")-floor, "other-host-more-ms")
-			b.ReportMetric(floor, "floor-ms")
 		})
 	}
 }

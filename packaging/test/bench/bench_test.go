@@ -35,7 +35,7 @@ func TestOnlyAWorseRatioOrCountFails(t *testing.T) {
 	}
 }
 
-func TestEveryRowHasItsBenchmarkAndAKeptFigure(t *testing.T) {
+func TestEveryRowHasABenchmarkAGoalAndAKeptFigure(t *testing.T) {
 	rows, rowsErr := pickRows(".")
 	kept, err := readResults("kept.json")
 	if err := cmp.Or(rowsErr, err); err != nil || len(rows) != len(kept.Figures) {
@@ -48,6 +48,9 @@ func TestEveryRowHasItsBenchmarkAndAKeptFigure(t *testing.T) {
 			return strings.Contains(string(code), "func Benchmark"+r.function()+"(")
 		}) {
 			t.Errorf("%s: no kept figure, or no benchmark", r.name)
+		}
+		if r.goal == 0 || (r.goalIsRatio && (r.floor == "" || r.tolerance == 0)) {
+			t.Errorf("%s: no goal, or a ratio as its goal without a floor and a tolerance", r.name)
 		}
 	}
 }

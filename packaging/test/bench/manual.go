@@ -35,10 +35,10 @@ func manualTable(rows []row, kept results) string {
 	run := commitOfRun.ReplaceAllString(kept.Run, "")
 	fmt.Fprintf(&table, "Measured on %s.\n\n| Figure | Value | Baseline | Benchmark |\n|---|---|---|---|\n", run)
 	for _, r := range rows {
-		if !r.inManual {
+		f := kept.Figures[r.name]
+		if !r.inManual || f.Rounds == 0 {
 			continue
 		}
-		f := kept.Figures[r.name]
 		baseline := ""
 		// r.floor is the name of the baseline's metric. Show the baseline only if that name contains the word "floor".
 		// Other baselines are measured just to cancel out the speed of the machine.
