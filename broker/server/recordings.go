@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
@@ -51,21 +49,12 @@ func (s *Server) newPieces(store *recordingstore.Store) *recordingstore.Cluster 
 
 // withPieces wraps a handler that needs the recording store. If this broker has no store, the call is refused, so that
 // the client tries another broker.
-//
-// At most one failure a minute is logged. On a full disk every upload fails, and logging them all would push alerts out
-// of the systemd journal.
 func (s *Server) withPieces(handle handler) handler {
-	logging := rate.Sometimes{Interval: time.Minute}
-	return func(w http.ResponseWriter, r *http.Request) (answer any, err error) {
-		if err = errNoStore; s.pieces != nil {
-			answer, err = handle(w, r)
+	return func(w http.ResponseWriter, r *http.Request) (any, error) {
+		if s.pieces == nil {
+			return nil, errNoStore
 		}
-		if kind := broker.KindOf(err); err == nil || (kind != "" && kind != broker.Unavailable) {
-			return answer, err
-		}
-		logging.Do(func() { s.logFailure(r, err) })
-		answerError(w, err)
-		return nil, nil
+		return handle(w, r)
 	}
 }
 
