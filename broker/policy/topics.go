@@ -23,6 +23,7 @@ type Topic string
 
 // These topics each cover a whole section of the policy. For a single role, user, key or host, use the functions below.
 const (
+	TopicAnyLabels  Topic = "labels" // covers TopicLabels for every host
 	TopicArchive    Topic = "archive"
 	TopicBreakglass Topic = "breakglass"
 	TopicBrokers    Topic = "brokers"

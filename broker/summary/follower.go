@@ -1,6 +1,7 @@
 package summary
 
 import (
+	"cmp"
 	"slices"
 
 	"pim-ssh/broker"
@@ -16,10 +17,11 @@ import (
 // It does not need the whole audit log. To complete a row, it must have read the events of the row's request and grant.
 // For a host's report, it must also have read the host's enrolment, and all policies in force since the request.
 type Follower struct {
-	chain   policy.Chain
-	doc     *policy.Document // the most recently adopted policy; nil before the first
-	threads map[string]*thread
-	hosts   map[statement.HostName]*Enrolment // each host's latest enrolment
+	chain    policy.Chain
+	revision uint64           // the most recently adopted policy revision; zero before the first
+	unknown  *policy.Document // that revision, if the chain lacks it
+	threads  map[string]*thread
+	hosts    map[statement.HostName]*Enrolment // each host's latest enrolment
 
 	Machines map[statement.HostName]hostverify.Machines
 	Adopted  map[uint64]statement.Time // when each policy revision was adopted
@@ -40,12 +42,10 @@ func NewFollower(chain policy.Chain) *Follower {
 // Row reads the next event and returns its summary row. The result "complete" is false if the row needs details from an
 // earlier event that the Follower was not given.
 func (f *Follower) Row(e event.Event) (row Event, complete bool) {
-	f.followHosts(e)
+	f.Follow(e)
 	row = Of(e).WithSignIn(SignInOf(e, f.policyFor))
 	row.chain = f.chain
-	if f.doc != nil {
-		row.adopted = f.doc.Revision
-	}
+	row.adopted = f.revision
 	if row.BeginsThread() {
 		first := Event{Person: row.Person, Custodians: row.Custodians, Role: row.Role, Hosts: row.Hosts, Labels: row.Labels,
 			asker: row.asker, requested: row.requested, CommandAs: row.CommandAs}
@@ -67,10 +67,13 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	case *event.HostReported:
 		var host Enrolment
 		if m := f.hosts[e.Host]; m != nil {
-			host = m.Under(e.Host, f.doc)
+			host = *m
+			if len(t.scope.Hosts) == 0 {
+				host = m.Under(e.Host, f.policy())
+			}
 		}
 		needsPolicy := host.Pool != "" || f.chain.Current().CanLabelHosts()
-		complete = len(t.scope.Labels) == 0 || (f.hosts[e.Host] != nil && (!needsPolicy || f.doc != nil))
+		complete = len(t.scope.Labels) == 0 || (f.hosts[e.Host] != nil && (!needsPolicy || f.revision != 0))
 		if row.Request != "" && !t.scope.HasReporter(e, host) {
 			return row.WithoutGrant(), complete
 		}
@@ -78,30 +81,42 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	return row.WithRequest(t.first), complete
 }
 
-func (f *Follower) policyFor(named uint64) *policy.Document {
-	if f.doc != nil && f.doc.Revision >= named {
-		return f.doc
-	}
-	if doc, known := f.chain.At(named); known {
-		return doc
-	}
-	return f.chain.Current()
+// policy returns the most recently adopted policy, or nil before the first. Decoding one takes milliseconds, so it is
+// not done until a row needs it.
+func (f *Follower) policy() *policy.Document {
+	doc, _ := f.chain.At(f.revision)
+	return cmp.Or(doc, f.unknown)
 }
 
-func (f *Follower) followHosts(ev event.Event) {
+func (f *Follower) policyFor(named uint64) *policy.Document {
+	if f.unknown != nil && f.revision >= named {
+		return f.unknown
+	}
+	doc, _ := f.chain.At(max(f.revision, named))
+	return cmp.Or(doc, f.chain.Current())
+}
+
+func (f *Follower) adopt(e *event.PolicyAdopted) {
+	before := *f
+	f.revision = e.Revision
+	f.Adopted[e.Revision] = e.At
+	f.unknown = nil
+	if e.Revision > f.chain.Ref().Revision {
+		// An invalid policy is ignored here. Reporting it is the job of `pim-ssh audit verify`.
+		f.unknown, _ = policy.Parse(e.Proof.Payload)
+	} else if before.revision != 0 && len(f.chain.Until(e.Revision).Spans(before.revision, policy.TopicAnyLabels, policy.TopicPools)) == 1 {
+		return // no host's labels have changed
+	}
+	for name, m := range f.hosts {
+		m.Former = m.FormerAfter(name, before.policy(), f.policy(), e.Index)
+	}
+}
+
+// Follow is like Row for an event whose row is not needed, and that belongs to no request or session.
+func (f *Follower) Follow(ev event.Event) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		before := f.doc
-		known := false
-		f.doc, known = f.chain.At(e.Revision)
-		if !known {
-			// An invalid policy is ignored here. Reporting it is the job of `pim-ssh audit verify`.
-			f.doc, _ = policy.Parse(e.Proof.Payload)
-		}
-		for name, m := range f.hosts {
-			m.Former = m.FormerAfter(name, before, f.doc, e.Index)
-		}
-		f.Adopted[e.Revision] = e.At
+		f.adopt(e)
 	case *event.HostEnrolled:
 		f.hosts[e.Host] = new(EnrolmentOf(e))
 		f.enrol(e.Host, e.Proof, e.At)

@@ -123,3 +123,18 @@ func TestABrokerCannotExcuseAHostThatWasSelectedBeforeTheApproval(t *testing.T) 
 		t.Errorf("%+v", end)
 	}
 }
+
+func TestAReportCountsIfItsHostHadTheGrantsLabelUnderAnEarlierRevision(t *testing.T) {
+	s := newScriptedScenario(t)
+	s.hostKeys["db2"] = brokertest.Key(t)
+	s.Add(&event.HostEnrolled{Host: "db2", Proof: s.Enrolment("db2", "web", s.hostKeys["db2"])})
+	s.reviseHosts("db", "db1", "db2")
+	g := s.open("alice")
+	s.reviseHosts("db", "db2")
+	s.reviseHosts("web", "db2")
+	s.reviseHosts("web", "db1", "db2")
+	s.work("db2", g)
+	if found := must(s.selection(t, Selection{}, s.serveAll(t, s.Events)).Grants()); found[0].SudoRuns != 1 {
+		t.Errorf("the grant has %d sudo runs, want 1", found[0].SudoRuns)
+	}
+}
