@@ -34,6 +34,7 @@ const (
 	generationSize = 4096    // proofs in each of the two maps
 	maxRemembered  = 2 << 10 // largest payload, in bytes, whose decoded body is cached
 	maxBatches     = 128     // how many report batches are cached even though they exceed maxRemembered
+	grownBatches   = 1024    // the same, after GrowCache
 )
 
 var (
@@ -44,11 +45,11 @@ var (
 // Verifications returns how many signatures this process has verified.
 func Verifications() uint64 { return verifications.Load() }
 
-// GrowCache makes the cache hold at least the given number of verified proofs.
+// GrowCache makes the cache hold at least the given number of verified proofs, and more report batches.
 func GrowCache(proofs int) {
 	verified.mu.Lock()
 	defer verified.mu.Unlock()
-	verified.size = proofs
+	verified.size = max(verified.size, proofs)
 }
 
 func hashOfSignatures(p Proof) Hash {
@@ -96,7 +97,11 @@ func (v *verifiedProofs) put(o Opened, p Proof) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if batch != nil {
-		excess := max(0, len(v.batches)+1-maxBatches)
+		limit := maxBatches
+		if v.size > 0 {
+			limit = grownBatches
+		}
+		excess := max(0, len(v.batches)+1-limit)
 		v.batches = slices.Delete(v.batches, 0, excess)
 		v.batches = append(v.batches, rememberedBatch{o.Hash, batch})
 	}

@@ -229,9 +229,9 @@ const serviceLogin = "sshd"
 // because a host may reuse session IDs.
 func (m *machine) opening(session string, before order) placed {
 	end, _ := slices.BinarySearchFunc(m.reports, before, byOrder)
-	for _, r := range slices.Backward(m.reports[:end]) {
-		if r.What == statement.SessionOpened && r.Session == session {
-			return r
+	for i := end - 1; i >= 0; i-- { // by index, because a report is too large to copy at each step
+		if r := &m.reports[i]; r.What == statement.SessionOpened && r.Session == session {
+			return *r
 		}
 	}
 	return placed{}
