@@ -59,6 +59,8 @@ func TestCommandsInALargeFleet(t *testing.T) {
 	dave.says(0, `50 hosts now: h000000`, "show", id)
 
 	auditor := r.person("frank")
+	auditor.says(0, "h000007", "audit", "grants", "--user", "alice")
+	auditor.hasSaved(1)
 	auditor.mustRun(0, "audit", "show", id)
 	auditor.hasSaved(size)
 	if hoststore.ReadProgress(auditor.stateDir()).Position.Index == 0 {

@@ -56,7 +56,7 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	if newest.Size+audit.Width > r.Signed.Size {
 		return nil, nil
 	}
-	events := Selection{auditLog: tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
+	events := Selection{auditLog: &tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
 	e, err := events.event(newest.Size + audit.Width - 1)
 	// Stop if the first bundle is too recent to archive. But continue if it is dated in the future, because such a date
 	// comes from a wrong clock before a restore.

@@ -37,10 +37,10 @@ func (s *Selection) findDrills(ctx context.Context, sessions []Grant) (*drill.Fi
 		if !isAnnouncement && (len(found.Drills) == 0 || !claimedReport(e).What.Entry()) {
 			return nil
 		}
-		if s.fleet.enrolments == nil {
+		if s.enrolments == nil {
 			_, err = s.readEnrolments(ctx)
 		}
-		if row := summary.Of(e); err == nil && isGenuine(s.fleet.enrolments, e, row) {
+		if row := summary.Of(e); err == nil && isGenuine(s.enrolments, e, row) {
 			found.Add(e, row)
 		}
 		return err

@@ -33,7 +33,8 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 	checker := eventcheck.New(hosts.Trust())
 	var previous event.Event
 	isNeeded := func(e event.Event) bool { return s.Overlaps(e.Head().At, e.Head().At) && !event.HasPolicy(e) }
-	err = s.each(isNeeded, func(e event.Event, row summary.Event) error {
+	list := s.prepareAnswer()
+	err = s.each(isNeeded, list, func(e event.Event, row summary.Event) error {
 		if e == previous || found.State != verdict.Verified { // check each event only once, even if it is a batch with many rows
 			return take(e, row)
 		}
@@ -44,6 +45,10 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 		}
 		return take(e, row)
 	})
+	if list != nil && err == nil {
+		list.running.pauseAt(list.next)
+		s.prepared = list
+	}
 	return found, err
 }
 
@@ -76,6 +81,6 @@ func (s *Selection) readEnrolments(ctx context.Context) (*accesscheck.Log, error
 	for _, host := range slices.Sorted(maps.Keys(x.members.events)) {
 		in.Events = append(in.Events, x.members.events[host]...)
 	}
-	s.fleet = fleet{x.members.all, accesscheck.NewLog(in)}
-	return s.fleet.enrolments, nil
+	s.enrolments = accesscheck.NewLog(in)
+	return s.enrolments, nil
 }

@@ -15,7 +15,7 @@ import (
 // particular order. It leaves out hosts' reports. If it cannot read the archive, it skips the archived events and
 // returns false. Call it after EachVerified.
 func (s *Selection) EachEarlier(wanted []summary.Question, take func(event.Event, summary.Event)) (isWhole bool, err error) {
-	if s.fleet.enrolments == nil {
+	if s.enrolments == nil {
 		return false, nil
 	}
 	lookups := wanted
@@ -25,8 +25,8 @@ func (s *Selection) EachEarlier(wanted []summary.Question, take func(event.Event
 
 	isTaken := map[uint64]bool{}
 	takeWanted := func(e event.Event, row summary.Event) error {
-		matches := func(q summary.Question) bool { return row.At >= q.Since && s.fleet.history.Fits(q, row) }
-		if !row.ByHost() && !isTaken[row.Index] && slices.ContainsFunc(wanted, matches) && isGenuine(s.fleet.enrolments, e, row) {
+		matches := func(q summary.Question) bool { return row.At >= q.Since && s.members.all.Fits(q, row) }
+		if !row.ByHost() && !isTaken[row.Index] && slices.ContainsFunc(wanted, matches) && isGenuine(s.enrolments, e, row) {
 			isTaken[row.Index] = true
 			take(e, row)
 		}

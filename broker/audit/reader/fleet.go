@@ -4,22 +4,15 @@ import (
 	"cmp"
 	"errors"
 
-	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
-// fleet is every host that was ever enrolled.
-type fleet struct {
-	history    *summary.Follower
-	enrolments *accesscheck.Log
-}
-
 // Fleet returns when each host was enrolled and each revision was adopted. Call it after EachVerified. It is empty if
 // those events are in an archive that is not available.
 func (s *Selection) Fleet() *summary.Follower {
-	return cmp.Or(s.fleet.history, summary.NewFollower(s.chain))
+	return cmp.Or(s.members.all, summary.NewFollower(s.chain))
 }
 
 // ReadFleet is Fleet for a caller that needs the hosts before it calls EachVerified.
@@ -48,7 +41,7 @@ func (s *Selection) EachEarlierMode(hosts []statement.HostName, take func(summar
 		}
 		if claimedReport(e).What == statement.HostReady {
 			proof, _ := event.ProofOf(e)
-			if _, err := s.fleet.enrolments.VerifyReport(proof); err == nil {
+			if _, err := s.enrolments.VerifyReport(proof); err == nil {
 				take(summary.Of(e))
 			}
 		}

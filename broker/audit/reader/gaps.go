@@ -191,23 +191,33 @@ func (s *Selection) checkHosts() (found Gaps, _ error) {
 		s.logs.config.Warn("cannot ask the brokers which hosts are connected: %s", s.statuses.err)
 	}
 
-	hosts := []statement.HostName{s.Host}
-	if s.Host == "" {
-		hosts = slices.Sorted(maps.Keys(s.members.events))
+	machines, err := s.periodMachines()
+	if err == nil {
+		err = s.readReports(machines)
 	}
-	machines, err := s.readMachines(hosts)
 	if err != nil {
 		return found, err
 	}
 	restores, err := s.restoresFrom(min(s.log.First(), s.knownRestores.start))
 
-	for _, m := range machines {
+	for _, m := range machines.all {
 		m.removal = s.members.removals[m.Identity]
 		own := slices.Concat(m.gaps, s.checkTail(m, s.end()), s.checkHeard(m, restores), s.checkClock(m))
 		found.Reasons = append(found.Reasons, own...)
 	}
-	found.unenforced = s.unenforced(machines)
+	found.unenforced = s.unenforced(machines.all)
 	return found, err
+}
+
+// periodMachines returns the scan of all machines that the query is about. EachVerified may have run most of it.
+func (s *Selection) periodMachines() (machineScan, error) {
+	switch {
+	case s.prepared.isFor(s.Question):
+		return s.prepared.machines, nil
+	case s.Host != "":
+		return s.newMachineScan([]statement.HostName{s.Host})
+	}
+	return s.newMachineScan(slices.Sorted(maps.Keys(s.members.events)))
 }
 
 // checkHeard extends the gap of a restore for a machine that had not heard of it, and so still accepted the grants that

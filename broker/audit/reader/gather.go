@@ -28,10 +28,11 @@ type gatherer struct {
 	causes   map[uint64]event.Event // cache of findCause's results, by event index
 }
 
-func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
+// newGatherer returns a gatherer for grants and sessions on the given hosts, or on any host if hosts is nil.
+func (s *Selection) newGatherer(ctx context.Context, hosts ...statement.HostName) (*gatherer, error) {
 	x := &gatherer{auditLog: s, members: s.members, causes: map[uint64]event.Event{}, tallies: map[statement.Key]hoststate.Tally{},
 		shared: accesscheck.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true, LastRevisions: map[string]uint64{}}}
-	if err := x.learnHosts(ctx); err != nil {
+	if err := x.learnHosts(ctx, hosts); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
 	}
 	x.shared.VerifiedUpTo = x.verifiedUpTo
@@ -44,12 +45,12 @@ func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
 	return x, err
 }
 
-func (x *gatherer) learnHosts(ctx context.Context) error {
+func (x *gatherer) learnHosts(ctx context.Context, hosts []statement.HostName) error {
 	c := x.auditLog.logs.client
 	if c == nil {
 		return nil
 	}
-	list, err := ReadHostList(ctx, c)
+	list, err := ReadHostList(ctx, c, hosts...)
 	for _, host := range list.Verified {
 		x.shared.Known = append(x.shared.Known, host.Enrolment)
 	}
@@ -81,7 +82,7 @@ type subject struct {
 // begin searches the log only for later extensions, so "known" must include all earlier ones.
 func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.Time) (*gathering, error) {
 	g := &gathering{gatherer: x, known: known, events: map[uint64]event.Event{}}
-	owners := map[uint64]*subject{}
+	var indexes []uint64
 	for _, e := range x.shared.Events {
 		g.events[e.Head().Index] = e
 	}
@@ -96,19 +97,27 @@ func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.T
 		for _, host := range a.Hosts {
 			one.addHost(host)
 		}
-		for _, index := range a.Events {
-			owners[index] = one
-		}
+		indexes = append(indexes, a.Events...)
 		g.subjects = append(g.subjects, one)
 	}
 
-	for _, index := range slices.Sorted(maps.Keys(owners)) {
+	for _, index := range slices.Sorted(slices.Values(indexes)) {
 		e, err := x.auditLog.event(index)
 		if err != nil {
 			return nil, err
 		}
 		g.events[index] = e
-		owners[index].add(index, e)
+	}
+
+	// Several checks read each of these messages. Verify them now, and make room for all of them in the cache, so that
+	// they are decoded only once.
+	statement.GrowCache(2 * len(indexes))
+	for range event.VerifyAhead(maps.Values(g.events), func(event.Event) bool { return true }) {
+	}
+	for _, s := range g.subjects {
+		for _, index := range s.Events {
+			s.add(index, g.events[index])
+		}
 	}
 	return g, g.addExtensions(searched)
 }

@@ -65,9 +65,12 @@ func (s *Selection) addMisdated(sum *summary.Accesses) error {
 	if len(hosts) == 0 {
 		return nil
 	}
-	machines, err := s.readMachines(hosts)
+	machines, err := s.newMachineScan(hosts)
+	if err == nil {
+		err = s.readReports(machines)
+	}
 	misdated := map[uint64]bool{}
-	for _, m := range machines {
+	for _, m := range machines.all {
 		for _, use := range m.clock.misdated {
 			misdated[use.logged.Index] = true
 		}

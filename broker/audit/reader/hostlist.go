@@ -34,12 +34,12 @@ func WithHostList(ctx context.Context, read func(context.Context) (HostList, err
 	return context.WithValue(ctx, hostListKey{}, read)
 }
 
-// ReadHostList fetches and verifies the hosts.
-func ReadHostList(ctx context.Context, c *client.Client) (HostList, error) {
+// ReadHostList fetches and verifies the hosts. If names is not nil, it may leave out all others.
+func ReadHostList(ctx context.Context, c *client.Client, names ...statement.HostName) (HostList, error) {
 	if read, isShared := ctx.Value(hostListKey{}).(func(context.Context) (HostList, error)); isShared {
 		return read(ctx)
 	}
-	found, err := c.FindHosts(ctx, api.HostFilter{})
+	found, err := c.FindHosts(ctx, api.HostFilter{Names: names})
 	listed := sync.OnceValue(func() map[statement.HostName]listedHost { return listedIn(found.Shown, found.Hosts) })
 	return HostList{found.Shown, found.Hosts, listed}, err
 }

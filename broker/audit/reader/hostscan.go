@@ -29,14 +29,16 @@ var errEnough = errors.New("enough events were read")
 
 // scanHosts runs the scans to completion. horizon is the time by which most of them are expected to finish.
 func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
-	slices.SortStableFunc(scans, func(a, b *hostScan) int { return cmp.Compare(a.since, b.since) })
+	scans = slices.DeleteFunc(slices.Clone(scans), func(scan *hostScan) bool { return scan.isDone })
+	slices.SortStableFunc(scans, compareStarts)
 	if s.index == nil || (s.indexes != nil && s.indexes.isGone) {
 		return s.scanTogether(scans, 0)
 	}
-	// With many hosts, run the scans together in one pass over the log. Exclude the scans that start earliest, because
-	// they may start long before the others and make that pass much longer. The loop below runs those by index.
+	// With many hosts, run the scans together in one pass over the log. Exclude a few that start before all others,
+	// because they could make that pass much longer. The loop below runs those by index.
 	if len(scans) > fewHosts {
-		if err := s.scanTogether(scans[fewHosts:], horizon); err != nil {
+		early, _ := slices.BinarySearchFunc(scans, scans[fewHosts], compareStarts)
+		if err := s.scanTogether(scans[early:], horizon); err != nil {
 			return err
 		}
 	}
@@ -49,18 +51,25 @@ func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 	return nil
 }
 
+func compareStarts(a, b *hostScan) int { return cmp.Compare(a.since, b.since) }
+
+// resumeAt returns the index at which a scan begins or continues.
+func (s *Selection) resumeAt(scan *hostScan) (uint64, error) {
+	if scan.next > 0 {
+		return scan.next, nil
+	}
+	return s.firstAt(scan.since, 0)
+}
+
 // scanByIndex finishes one scan, using the index to read only that host's events.
-func (s *Selection) scanByIndex(scan *hostScan) (err error) {
+func (s *Selection) scanByIndex(scan *hostScan) error {
 	size := s.auditLog.Head.Size
-	first := scan.next
-	if scan.isDone || first >= size {
+	if scan.isDone || scan.next >= size {
 		return nil
 	}
-
-	if first == 0 {
-		if first, err = s.firstAt(scan.since, 0); err != nil {
-			return err
-		}
+	first, err := s.resumeAt(scan)
+	if err != nil {
+		return err
 	}
 
 	p, err := s.planFor(summary.Lookup{Question: summary.Question{Host: scan.host, Since: scan.since}, First: first, End: size})
@@ -71,13 +80,13 @@ func (s *Selection) scanByIndex(scan *hostScan) (err error) {
 	return s.feed(p, []*hostScan{scan}, 0)
 }
 
-// scanTogether runs scans in one pass over every event, from the start of the first scan to horizon. A zero horizon
+// scanTogether runs scans in one pass over every event, from the start of the earliest scan to horizon. A zero horizon
 // means no limit.
 func (s *Selection) scanTogether(scans []*hostScan, horizon statement.Time) error {
 	if len(scans) == 0 {
 		return nil
 	}
-	start, err := s.firstAt(scans[0].since, 0)
+	start, err := s.resumeAt(slices.MinFunc(scans, compareStarts))
 	if err != nil {
 		return err
 	}
@@ -85,10 +94,7 @@ func (s *Selection) scanTogether(scans []*hostScan, horizon statement.Time) erro
 }
 
 func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) error {
-	running := map[statement.HostName]*hostScan{}
-	for _, scan := range scans {
-		running[scan.host] = scan
-	}
+	running := runningOf(scans)
 
 	// Verify ahead only when reading every event. With an index, each further event may cost a download.
 	var isNeeded func(event.Event) bool
@@ -101,16 +107,7 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 
 	next := p.stop
 	err := s.readVerifyingAhead(p, isNeeded, func(e event.Event) error {
-		host := memberOf(e)
-		if reported, is := e.(*event.HostReported); is {
-			host = reported.Host
-		}
-		if scan := running[host]; scan != nil && e.Head().At >= scan.since {
-			scan.isDone = scan.take(e)
-			if scan.isDone {
-				delete(running, host)
-			}
-		}
+		running.take(e)
 		if len(running) == 0 || (horizon != 0 && e.Head().At > horizon) {
 			next = e.Head().Index + 1
 			return errEnough
@@ -118,18 +115,54 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 		return nil
 	})
 
-	for _, scan := range running {
-		scan.next = next
-	}
+	running.pauseAt(next)
 	if errors.Is(err, errEnough) {
 		return nil
 	}
 	return err
 }
 
+// runningScans holds the unfinished scans that share one pass over the log.
+type runningScans map[statement.HostName]*hostScan
+
+func runningOf(scans []*hostScan) runningScans {
+	running := runningScans{}
+	for _, scan := range scans {
+		if !scan.isDone {
+			running[scan.host] = scan
+		}
+	}
+	return running
+}
+
+// take passes the next event to its host's scan.
+func (r runningScans) take(e event.Event) {
+	host := memberOf(e)
+	if reported, is := e.(*event.HostReported); is {
+		host = reported.Host
+	}
+	if scan := r[host]; scan != nil && e.Head().At >= scan.since {
+		scan.isDone = scan.take(e)
+		if scan.isDone {
+			delete(r, host)
+		}
+	}
+}
+
+func (r runningScans) pauseAt(next uint64) {
+	for _, scan := range r {
+		scan.next = next
+	}
+}
+
 // claimedReport decodes the host report in an event without verifying it. It returns the zero report for other events.
 func claimedReport(e event.Event) (r statement.Report) {
-	if reported, is := e.(*event.HostReported); is {
+	reported, isReport := e.(*event.HostReported)
+	if !isReport {
+		return r
+	}
+	r, isCached := statement.Remembered(reported.Proof).(statement.Report)
+	if !isCached {
 		_ = statement.DecodeStrict(reported.Proof.Payload, &r) // package accesscheck later refuses a report that does not decode
 	}
 	return r

@@ -42,7 +42,7 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 		found = keep(all)
 	}
 
-	x, err := s.newGatherer(ctx)
+	x, err := s.newGatherer(ctx, hostsOf(slices.Concat(all, s.endedEarly))...)
 	var own map[*summary.Access]verdict.Verdict
 	if err == nil {
 		own, err = x.judge(all)
@@ -82,6 +82,20 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	}
 	a.Verdict = Join(period, verdict.Of(reasons...))
 	return a, err
+}
+
+// hostsOf returns the hosts that grants and sessions name. It returns nil if it is better to fetch every host, because
+// there are many, or a grant selects its hosts by label.
+func hostsOf(accesses []*summary.Access) []statement.HostName {
+	hosts := []statement.HostName{}
+	for _, a := range accesses {
+		hosts = append(hosts, a.Hosts...)
+		if len(a.Labels) > 0 || len(hosts) > ManyHosts {
+			return nil
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
 }
 
 // Join combines the verdict on a period with the verdict on its grants, like Verdict.And, but without duplicate

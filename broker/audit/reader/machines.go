@@ -122,45 +122,52 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 // maxSilence is the longest that a healthy host goes without sending a report. Even an idle host reports once a day.
 const maxSilence = 2 * statement.Day
 
-// readMachines returns the period's machines that had one of these sorted names, with what their reports show.
-func (s *Selection) readMachines(hosts []statement.HostName) (all []*machine, _ error) {
+// machineScan is a reading of some machines' reports around the queried period.
+type machineScan struct {
+	all      []*machine     // sorted by name
+	earliest statement.Time // events before this time are skipped, to avoid opening the archive for them
+	scans    []*hostScan
+}
+
+// newMachineScan prepares to read the reports of the period's machines that had one of these sorted names.
+func (s *Selection) newMachineScan(hosts []statement.HostName) (x machineScan, _ error) {
 	if err := s.members.readAll(); err != nil {
-		return nil, err
+		return x, err
 	}
 	for _, host := range hosts {
-		all = append(all, machinesIn(host, s.members.all.Machines[host], s.Since, s.end())...)
+		x.all = append(x.all, machinesIn(host, s.members.all.Machines[host], s.Since, s.end())...)
 	}
-	return all, s.readReports(all, s.end())
+
+	if first := s.log.First(); first > 0 && first < s.auditLog.Head.Size && len(x.all) > 0 {
+		e, err := s.event(first)
+		if err != nil {
+			return x, err
+		}
+		x.earliest = min(s.Since, e.Head().At+1)
+	}
+	x.scans = s.scansOf(x.all, x.earliest, false)
+	return x, nil
 }
 
 // end returns the end of the period, or the current time if that is earlier.
 func (s *Selection) end() statement.Time { return min(cmp.Or(s.Until, s.now), s.now) }
 
-// readReports reads the machines' reports around the queried period, and reads further back for the machines that need
-// it. The machines must be sorted by name.
-func (s *Selection) readReports(all []*machine, end statement.Time) error {
-	// Skip archived events from before the period, to avoid opening the archive for them.
-	var earliest statement.Time
-	if first := s.log.First(); first > 0 && first < s.auditLog.Head.Size && len(all) > 0 {
-		e, err := s.event(first)
-		if err != nil {
-			return err
-		}
-		earliest = min(s.Since, e.Head().At+1)
-	}
-	if err := s.scanReports(all, earliest, end, false); err != nil {
+// readReports finishes a machineScan, and reads further back for the machines that need it.
+func (s *Selection) readReports(x machineScan) error {
+	horizon := s.end().Add(maxSilence)
+	if err := s.scanHosts(x.scans, horizon); err != nil {
 		return err
 	}
 
 	// A machine that was removed or dropped from its pool sends nothing more, so look for its last report in the skipped
 	// days too.
 	var departed []*machine
-	for _, m := range all {
-		if m.Until != broker.Never && m.last.Sequence == 0 && m.enrolled < earliest {
+	for _, m := range x.all {
+		if m.Until != broker.Never && m.last.Sequence == 0 && m.enrolled < x.earliest {
 			departed = append(departed, m)
 		}
 	}
-	err := s.scanReports(departed, 0, end, false)
+	err := s.scanHosts(s.scansOf(departed, 0, false), horizon)
 	if errors.Is(err, ErrNeedsArchive) && !errors.Is(err, ErrFailed) { // unavailable, but not damaged
 		// A partial scan may have missed the last report. Discard it, so that checkTail reports these machines as silent.
 		for _, m := range departed {
@@ -170,16 +177,15 @@ func (s *Selection) readReports(all []*machine, end statement.Time) error {
 		return err
 	}
 
-	unrooted := slices.DeleteFunc(slices.Clone(all), func(m *machine) bool { return !m.isUnrooted })
-	return s.scanReports(unrooted, earliest, end, true)
+	unrooted := slices.DeleteFunc(slices.Clone(x.all), func(m *machine) bool { return !m.isUnrooted })
+	return s.scanHosts(s.scansOf(unrooted, x.earliest, true), horizon)
 }
 
-// scanReports passes each of the machines' reports to machine.see. It starts a few days before the queried period, but
-// not before earliest. If isLast is set, it always starts at earliest.
-func (s *Selection) scanReports(all []*machine, earliest, end statement.Time, isLast bool) error {
-	var scans []*hostScan
+// scansOf returns scans that pass each of the machines' reports to machine.see. They start a few days before the queried
+// period, but not before earliest. If isLast is set, they always start at earliest.
+func (s *Selection) scansOf(all []*machine, earliest statement.Time, isLast bool) (scans []*hostScan) {
 	for len(all) > 0 {
-		p := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}
+		p := pass{since: s.Since, end: s.end(), from: s.Since, isLast: isLast}
 		n := 0
 		for ; n < len(all) && all[n].name == all[0].name; n++ {
 			all[n].progress = progress{lastInEpoch: map[uint64]event.Header{}}
@@ -194,7 +200,7 @@ func (s *Selection) scanReports(all []*machine, earliest, end statement.Time, is
 		scans = append(scans, p.scanOf(all[:n]))
 		all = all[n:]
 	}
-	return s.scanHosts(scans, end.Add(maxSilence))
+	return scans
 }
 
 // scanOf returns a scan of one host name's reports. Several machines may have had that name over time, so the scan

@@ -42,24 +42,15 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 		return found, nil
 	}
 
-	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Host: host, Until: beforeAnyEvent}})
+	found, isWhole, err := m.selection.outline(summary.Lookup{Question: summary.Question{Host: host}}, 0)
 	if err != nil {
 		return nil, err
 	}
-	if p.index == nil { // without an index the whole log is read anyway, so collect every host's events
-		err = m.readPlan(p)
-		return m.events[host], err
+	if isWhole {
+		m.follow(found)
+		return m.events[host], nil
 	}
-
-	var found []event.Event
-	if err := m.selection.read(p, func(e event.Event) error {
-		if memberOf(e) == host {
-			found = append(found, e)
-		}
-		return nil
-	}); err != nil {
-		return nil, err
-	}
+	found = slices.DeleteFunc(found, func(e event.Event) bool { return memberOf(e) != host })
 	m.events[host] = found
 
 	// If a machine with this name was removed, or dropped from its pool, read the events of all hosts. Verifying that
@@ -87,23 +78,24 @@ func (m *membership) readAll() error {
 	if m.all != nil {
 		return nil
 	}
-	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Until: beforeAnyEvent}, Hosts: true})
-	if err != nil {
-		return err
+	events, _, err := m.selection.outline(summary.Lookup{Hosts: true}, 0)
+	if err == nil {
+		m.follow(events)
 	}
-	return m.readPlan(p)
+	return err
 }
 
-func (m *membership) readPlan(p plan) error {
-	events := map[statement.HostName][]event.Event{}
-	all := summary.NewFollower(m.selection.chain)
+// follow fills in m from the events of every host, and the policy revisions between them.
+func (m *membership) follow(events []event.Event) {
+	clear(m.events)
+	m.all = summary.NewFollower(m.selection.chain)
 	var newest uint64
 	// undated holds the messages for which we do not know yet which policy revision was in force. If the next
 	// PolicyAdopted event is for revision N, the answer is N-1. Using the previous PolicyAdopted event would be
 	// unreliable, because a broker's index could have omitted revisions since then.
 	var undated []statement.Hash
 
-	err := m.selection.read(p, func(e event.Event) error {
+	for _, e := range events {
 		if adopted, isPolicy := e.(*event.PolicyAdopted); isPolicy {
 			for _, hash := range undated {
 				m.loggedUnder[hash] = max(newest, adopted.Revision-1)
@@ -111,26 +103,17 @@ func (m *membership) readPlan(p plan) error {
 			undated = nil
 			newest = max(newest, adopted.Revision)
 		} else if host := memberOf(e); host != "" {
-			events[host] = append(events[host], e)
+			m.events[host] = append(m.events[host], e)
 			if proof, isSigned := event.ProofOf(e); isSigned {
 				undated = append(undated, proof.Hash())
 			}
-		} else {
-			return nil
 		}
 
 		if removed, is := e.(*event.HostRemoved); is {
 			m.removals[summary.Body[statement.Removal](removed.Proof).Identity] = removed.Checks
 		}
-		all.Row(e)
-		return nil
-	})
-
-	if err == nil {
-		m.events = events
-		m.all = all
+		m.all.Follow(e)
 	}
-	return err
 }
 
 // between returns a host's enrolment and departure events for an inclusive range of indexes. The result starts with the
@@ -151,21 +134,12 @@ func (m *membership) between(host statement.HostName, first, last uint64) ([]eve
 
 // providerKeys returns every change to an identity provider's keys, in order. It reads nothing if no revision had a
 // provider.
-func (s *Selection) providerKeys() (found []*event.ProviderKeysChanged, err error) {
+func (s *Selection) providerKeys() ([]*event.ProviderKeysChanged, error) {
 	if !s.hadIssuer() {
 		return nil, nil
 	}
-	p, err := s.planFor(summary.Lookup{Question: summary.Question{Until: beforeAnyEvent}, Keys: true})
-	if err != nil {
-		return nil, err
-	}
-	err = s.read(p, func(ev event.Event) error {
-		if e, is := ev.(*event.ProviderKeysChanged); is {
-			found = append(found, e)
-		}
-		return nil
-	})
-	return found, err
+	events, _, err := s.outline(summary.Lookup{Keys: true}, 0)
+	return only[*event.ProviderKeysChanged](events), err
 }
 
 func (s *Selection) hadIssuer() bool {
@@ -176,7 +150,3 @@ func (s *Selection) hadIssuer() bool {
 	}
 	return false
 }
-
-// beforeAnyEvent is a time earlier than every event. Use it as a query's end time, so that the query returns only the
-// events that it asks for explicitly, such as enrolments or keys.
-const beforeAnyEvent statement.Time = 1

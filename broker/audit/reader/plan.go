@@ -6,7 +6,6 @@ import (
 	"sort"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -16,9 +15,10 @@ import (
 // plan says which events to read.
 type plan struct {
 	summary.Lookup
-	end         uint64 // the index after the last event that was logged in the period
-	start, stop uint64 // only events in [start, stop) are read
-	whole       bool   // read every event of the period, even those that the index omits
+	end          uint64 // the index after the last event that was logged in the period
+	start, stop  uint64 // only events in [start, stop) are read
+	whole        bool   // read every event of the period, even those that the index omits
+	withPolicies bool   // read PolicyAdopted events in full; see the skim method
 
 	index indexFunc // if nil, every event is read
 	page  []uint64  // the first page of results from the index
@@ -77,23 +77,6 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 	return p, err
 }
 
-// readAhead is like the read method, but fetches the next events while the callback runs. The callback must therefore
-// not use the Selection.
-func (s *Selection) readAhead(p plan, take func(event.Event)) (err error) {
-	events := make(chan event.Event, 2*audit.Width)
-	go func() {
-		defer close(events)
-		err = s.read(p, func(e event.Event) error {
-			events <- e
-			return nil
-		})
-	}()
-	for e := range events {
-		take(e)
-	}
-	return err
-}
-
 // readVerifyingAhead is like the read method, for a callback that verifies the signatures of the events for which
 // isNeeded returns true. Unless isNeeded is nil, it reads some events beyond the one at which the callback stops.
 func (s *Selection) readVerifyingAhead(p plan, isNeeded func(event.Event) bool, take func(event.Event) error) error {
@@ -120,6 +103,10 @@ func (s *Selection) readVerifyingAhead(p plan, isNeeded func(event.Event) bool, 
 
 // read reads the events that the plan p selects, in log order, and passes each to the take function.
 func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
+	get := s.skim
+	if p.withPolicies {
+		get = s.event
+	}
 	page := p.page
 	more := len(p.page) > 0
 	for next := p.start; next < p.stop; next++ {
@@ -147,7 +134,7 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 			}
 		}
 
-		e, err := s.event(next)
+		e, err := get(next)
 		if err == nil {
 			err = take(e)
 		}
@@ -178,26 +165,15 @@ func (s *Selection) restoresFrom(start uint64) ([]*event.EpochBegun, error) {
 	return all[sort.Search(len(all), func(i int) bool { return all[i].Index >= start }):], nil
 }
 
-func (s *Selection) findRestores(start uint64) (restores []*event.EpochBegun, err error) {
+func (s *Selection) findRestores(start uint64) ([]*event.EpochBegun, error) {
 	finder := *s
 	if start >= s.log.First() {
 		// Do not search the archive. The query below also matches identity providers' keys, and would open the archive
 		// just for those.
 		finder.across = nil
 	}
-	p, err := finder.planFor(summary.Lookup{Question: summary.Question{Until: beforeAnyEvent}, Keys: true})
-	if err != nil {
-		return nil, err
-	}
-
-	p.start = start
-	err = s.read(p, func(e event.Event) error {
-		if begun, isRestore := e.(*event.EpochBegun); isRestore {
-			restores = append(restores, begun)
-		}
-		return nil
-	})
-	return restores, err
+	events, _, err := finder.outline(summary.Lookup{Keys: true}, start)
+	return only[*event.EpochBegun](events), err
 }
 
 // firstAt returns the index of the first event at or after the given time. If that time is zero, it returns the
@@ -212,7 +188,7 @@ func (s *Selection) firstAt(at statement.Time, without uint64, restores ...*even
 	}
 
 	isLate := func(index uint64) bool {
-		e, errRead := s.event(index)
+		e, errRead := s.skim(index)
 		err = cmp.Or(err, errRead)
 		return err != nil || e.Head().At >= at
 	}
@@ -239,16 +215,23 @@ func (s *Selection) firstAt(at statement.Time, without uint64, restores ...*even
 
 // event returns one event of the audit log. The index must be below the checkpoint's size.
 func (s *Selection) event(index uint64) (event.Event, error) {
-	if e := s.cache.get(index); e != nil {
-		return e, nil
-	}
 	leaf, err := s.leaf(index)
 	if err != nil {
 		return nil, err
 	}
-	e, err := decode(leaf)
-	if err == nil {
-		s.cache.put(index, e, len(leaf))
+	return decode(leaf)
+}
+
+// skim is like the event method, but leaves the policy out of a PolicyAdopted event if s.chain has that revision.
+// Policies can be most of a log's bytes, so it remembers these events to avoid downloading them again.
+func (s *Selection) skim(index uint64) (event.Event, error) {
+	if e := s.revisions[index]; e != nil {
+		return e, nil
+	}
+	e, err := s.event(index)
+	if adopted, is := e.(*event.PolicyAdopted); is && err == nil && adopted.Revision <= s.chain.Ref().Revision {
+		adopted.Proof = statement.Proof{}
+		s.revisions[index] = e
 	}
 	return e, err
 }

@@ -106,7 +106,8 @@ func TestWithoutTheArchiveARemovedHostCastsNoDoubtOnTheWholeLog(t *testing.T) {
 
 	removed := &machine{name: "db2"}
 	removed.Until = h.Now
-	if err := s.readReports([]*machine{removed}, h.Now); err != nil || !triedArchive {
+	scan := machineScan{all: []*machine{removed}, earliest: h.Now}
+	if err := s.readReports(scan); err != nil || !triedArchive {
 		t.Fatalf("tried the archive: %t; error: %v", triedArchive, err)
 	}
 	if added := s.logs.reasons[known:]; len(added) > 0 {
@@ -114,7 +115,7 @@ func TestWithoutTheArchiveARemovedHostCastsNoDoubtOnTheWholeLog(t *testing.T) {
 	}
 
 	errArchive = errors.Join(ErrNeedsArchive, ErrFailed)
-	if err := s.readReports([]*machine{removed}, h.Now); err != nil || len(s.logs.reasons) == known {
+	if err := s.readReports(scan); err != nil || len(s.logs.reasons) == known {
 		t.Errorf("a damaged archive must be a reason; got %+v and the error %v", s.logs.reasons, err)
 	}
 }

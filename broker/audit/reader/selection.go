@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
@@ -30,18 +31,21 @@ type Selection struct {
 	NoIndex bool // scan the log instead of using the brokers' indexes
 	Late    bool // makes the Each method include reports from the period that were logged after it
 
+	// AnswerSince is what Since will be set to between EachVerified and Answer, if it will be raised. The two then still
+	// share one pass over the log.
+	AnswerSince statement.Time
+
 	NoCommands   bool // makes the Grants method count sudo runs without listing them, to save memory
 	Ungranted    bool // makes the Grants method also list the requests that never became grants
 	groupReports int  // tests set it to override the constant groupReports
 
-	logs     *Logs
-	log      Log
-	auditLog tiles.Reader
-	cache    *eventCache
-	indexes  *indexes // nil if no index is used
-	chain    policy.Chain
-	now      statement.Time
-	fleet    fleet // set by EachVerified
+	logs       *Logs
+	log        Log
+	auditLog   *tiles.Reader
+	indexes    *indexes // nil if no index is used
+	chain      policy.Chain
+	now        statement.Time
+	enrolments *accesscheck.Log // of every host; set by readEnrolments
 	// index looks up the events to read; nil if no index is used.
 	index  indexFunc
 	across *acrossIndex // nil if there is no archive
@@ -49,8 +53,11 @@ type Selection struct {
 	// These caches are shared with the copies that the ask method makes.
 	members       *membership
 	knownRestores *knownRestores
+	scanned       *[]event.Event         // the outline of the whole log, once it has been read without an index
+	revisions     map[uint64]event.Event // the PolicyAdopted events that the skim method has read, by index
 
 	statuses hostStatuses // the hosts' statuses, fetched before the log was read
+	prepared *grantList   // what EachVerified has collected for Answer; may be nil
 	missing  *grantFinder // finds grants that the log lacks; set by the last call of the Grants method
 
 	// Grants that were revoked or returned before the queried period, but would otherwise have lasted into it. They are
@@ -72,7 +79,7 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 
 	s.logs = l
 	s.log = r
-	s.auditLog = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
+	s.auditLog = &tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
 	s.chain = l.config.Chain()
 	s.now = l.config.clock()
 	s.makeCaches()
@@ -97,6 +104,8 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 
 func (s *Selection) makeCaches() {
 	s.members = newMembership(s)
+	s.scanned = new([]event.Event)
+	s.revisions = map[uint64]event.Event{}
 	s.knownRestores = &knownRestores{start: s.auditLog.Head.Size}
 }
 
@@ -176,22 +185,27 @@ func (s *Selection) checkNames() error {
 
 // Each calls take with each matching event and its summary, in order, until take returns an error. If an event is a
 // batch of host reports, take is called once for each matching report.
-func (s *Selection) Each(take func(event.Event, summary.Event) error) error { return s.each(nil, take) }
+func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
+	return s.each(nil, nil, take)
+}
 
-// each implements Each. isNeeded selects the events whose signatures take will verify, and may be nil.
-func (s *Selection) each(isNeeded func(event.Event) bool, take func(event.Event, summary.Event) error) error {
+// each implements Each. isNeeded selects the events whose signatures take will verify, and may be nil. If list is
+// not nil, it is given all the events that the Grants method would read.
+func (s *Selection) each(isNeeded func(event.Event) bool, list *grantList, take func(event.Event, summary.Event) error) error {
 	p, err := s.plan()
 	if err != nil {
 		return err
 	}
+	p.withPolicies = true
 	// When scanning without an index, stop at the end of the period. A query for one host is an exception. It must find
 	// that host's enrolment, which may come after the period.
-	if p.index == nil && !s.Late && s.Host == "" {
+	maySkip := p.index == nil && s.Host == "" && list == nil
+	if maySkip && !s.Late {
 		p.stop = p.end
 	}
 	// When scanning without an index, skip the events that are too old to belong to any grant in the period. A query
 	// for one host is an exception. It needs that host's labels, which may have been set long ago.
-	if p.index == nil && s.Host == "" && s.Since != 0 {
+	if maySkip && s.Since != 0 {
 		if p.start, err = s.firstAt(max(1, s.Since.Add(-policy.MaxWindow-statement.Day)), 0); err != nil {
 			return err
 		}
@@ -202,6 +216,9 @@ func (s *Selection) each(isNeeded func(event.Event) bool, take func(event.Event,
 	follow := func(f *summary.Follower) error {
 		return s.readVerifyingAhead(p, isNeeded, func(e event.Event) error {
 			whole, complete := f.Row(e)
+			if list != nil {
+				list.add(e, whole)
+			}
 			if whole.Index < next {
 				return nil
 			}
@@ -225,6 +242,9 @@ func (s *Selection) each(isNeeded func(event.Event) bool, take func(event.Event,
 	}
 
 	f := summary.NewFollower(s.chain)
+	if list != nil {
+		f = list.follower
+	}
 	if err = follow(f); errors.Is(err, errReadEarlier) {
 		f = summary.NewFollower(s.chain)
 		p.start = 0
@@ -238,32 +258,24 @@ func (s *Selection) each(isNeeded func(event.Event) bool, take func(event.Event,
 
 var errReadEarlier = errors.New("an event refers to one before the first that was read")
 
+// bundleCacheSize is how many bytes of the log stay in memory once grants are listed. Verifying them returns to the
+// same bundles: for the grants' own events, for their hosts' reports, and in each search by time.
+const bundleCacheSize = 48 << 20
+
 // Grants returns the matching grants and break-glass or console sessions that were open in the period, oldest first. If
 // the question has an ID, it returns only that one.
 func (s *Selection) Grants() ([]*summary.Access, error) {
-	p, err := s.plan()
+	s.auditLog.CacheSize = bundleCacheSize
+	list, err := s.readGrants()
 	if err != nil {
 		return nil, err
 	}
-
-	f := summary.NewFollower(s.chain)
-	sum := summary.NewAccesses(s.Question)
-	sum.NoCommands = s.NoCommands
-	sum.Ungranted = s.Ungranted
-	s.missing = newGrantFinder(s.Question)
-	if err := s.readAhead(p, func(e event.Event) {
-		row, _ := f.Row(e)
-		sum.Add(e, row)
-		s.missing.add(e, row)
-	}); err != nil {
+	s.missing = list.missing
+	if err := s.addMisdated(list.sum); err != nil {
 		return nil, err
 	}
-
-	if err := s.addMisdated(sum); err != nil {
-		return nil, err
-	}
-	found := slices.DeleteFunc(sum.Answer(f, s.now), s.wasOnFormerHost)
-	s.endedEarly = sum.EndedEarly(f)
+	found := slices.DeleteFunc(list.sum.Answer(list.follower, s.now), s.wasOnFormerHost)
+	s.endedEarly = list.sum.EndedEarly(list.follower)
 	switch {
 	case s.ID != "" && len(found) == 0:
 		return nil, s.explainMissing()
@@ -271,7 +283,7 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, broker.Refusef(broker.Conflict, "type more of the id", "%s could be %s or %s", s.ID, found[0].ID,
 			found[len(found)-1].ID)
 	case len(found) == 0:
-		return nil, s.checkEmpty(f)
+		return nil, s.checkEmpty(list.follower)
 	}
 	return found, nil
 }

@@ -64,7 +64,7 @@ func (r *memoryRecord) read(path string) ([]byte, error) {
 
 func (r *memoryRecord) selection(q summary.Question) *Selection {
 	r.bundles = 0
-	s := &Selection{Question: q, auditLog: tiles.Reader{Source: r.read, Head: r.head}, chain: r.chain, now: day(1000),
+	s := &Selection{Question: q, auditLog: &tiles.Reader{Source: r.read, Head: r.head}, chain: r.chain, now: day(1000),
 		index: func(l summary.Lookup, from uint64) ([]uint64, error) {
 			return r.history.EventsFor(l, from, r.page), nil
 		}}

@@ -8,22 +8,31 @@ import (
 )
 
 // Reader reads single leaves of an audit log, and verifies each against a tree head. The cost does not depend on the
-// size of the log. It caches the bundle that it read last.
+// size of the log. It caches the bundles that it read last.
 type Reader struct {
-	Source audit.Source
-	Head   statement.LogHead
+	Source    audit.Source
+	Head      statement.LogHead
+	CacheSize int // in bytes; the last bundle is cached even if it is larger
 
-	first  uint64
-	leaves [][]byte
-	tiles  audit.Source
+	bundles map[uint64][][]byte // the cached leaves, by the index of their bundle's first leaf
+	order   []cachedBundle      // oldest first
+	size    int
+	tiles   audit.Source
+}
+
+type cachedBundle struct {
+	first uint64
+	size  int
 }
 
 // Leaf returns the leaf at an index below the head's size.
 func (r *Reader) Leaf(index uint64) ([]byte, error) {
 	if r.tiles == nil {
 		r.tiles = Cached(r.Source, audit.Width)
+		r.bundles = map[uint64][][]byte{}
 	}
-	if first := First(index); r.leaves == nil || first != r.first {
+	first := First(index)
+	if r.bundles[first] == nil {
 		width := min(r.Head.Size-first, audit.Width)
 		name := BundlePath(first/audit.Width, width)
 		data, err := r.Source(name)
@@ -34,10 +43,15 @@ func (r *Reader) Leaf(index uint64) ([]byte, error) {
 			return nil, err
 		}
 
-		r.first = first
-		r.leaves, _ = readLeaves(data, width) // cannot fail: CheckFile has parsed the same data
+		r.size += len(data)
+		for ; r.size > r.CacheSize && len(r.order) > 0; r.order = r.order[1:] {
+			r.size -= r.order[0].size
+			delete(r.bundles, r.order[0].first)
+		}
+		r.order = append(r.order, cachedBundle{first, len(data)})
+		r.bundles[first], _ = readLeaves(data, width) // cannot fail: CheckFile has parsed the same data
 	}
-	return r.leaves[index-r.first], nil
+	return r.bundles[first][index-first], nil
 }
 
 // Cached wraps a source with a cache of hash tiles, because every proof needs the tiles near the root. The limit is the

@@ -57,8 +57,6 @@ func isMistyped(err error) bool {
 
 // answer verifies and returns the matching grants and break-glass sessions, oldest first.
 func (f grantFilter) answer(ctx context.Context, c *cli.Connection, s *reader.Selection) (reader.Answer, error) {
-	stop := s.UseCache()
-	defer stop()
 	return audit.ListGrants(ctx, c.Term, s, statement.Account(f.Account))
 }
 

@@ -40,8 +40,6 @@ func (a *auditViews) readSearch(ctx context.Context, c *cli.Connection, query ur
 
 	s, err := p.Filter.open(ctx, c)
 	if err == nil {
-		stop := s.UseCache()
-		defer stop()
 		p.Matches, err = play.Search(ctx, s, a.identities, p.Text)
 	}
 	switch {

@@ -14,7 +14,8 @@ import (
 )
 
 func (p *period) selection() reader.Selection {
-	return reader.Selection{Question: summary.Question{Since: max(1, p.since.Add(-leadIn)), Until: p.until}, Late: true, NoCommands: true}
+	return reader.Selection{Question: summary.Question{Since: max(1, p.since.Add(-leadIn)), Until: p.until}, AnswerSince: p.since,
+		Late: true, NoCommands: true}
 }
 
 // read reads the audit log for the report's period. It adds each event to the report's totals, and verifies the
