@@ -30,12 +30,7 @@ var reserved = map[statement.Account]string{
 // Check returns every rule that the document breaks, as Problems, or nil. It guards against lockouts: in a document
 // that passes, there are enough stewards to sign the next revision, and enough approvers for every request. It cannot
 // count the members of SSO groups, and assumes that there are enough.
-func (d *Document) Check() error {
-	c := newChecker(d)
-	c.checkHeader()
-	c.checkRules()
-	return c.err()
-}
+func (d *Document) Check() error { return newChecker(d).checkAll() }
 
 // CheckRules is like Check, but skips the Revision, Previous and Expires fields, which Chain.Next fills in.
 func (d *Document) CheckRules() error {
@@ -50,6 +45,7 @@ type checker struct {
 	problems    Problems
 	keyPurposes map[statement.Key]string // what each key of a broker or a custodian is used for
 	minVersion  int                      // the highest version passed to checkVersion so far
+	isDecoded   bool                     // decoding has validated every key with statement.ParseKeyOrPasskey
 }
 
 // newChecker returns a checker for a copy of the document. It rebuilds the copy's lookup maps, which are stale if the
@@ -58,6 +54,12 @@ func newChecker(d *Document) *checker {
 	indexed := *d.As(nil)
 	indexed.index()
 	return &checker{doc: &indexed, minVersion: OldestVersion}
+}
+
+func (c *checker) checkAll() error {
+	c.checkHeader()
+	c.checkRules()
+	return c.err()
 }
 
 // err returns the problems found, or nil.
@@ -180,8 +182,10 @@ func (c *checker) checkKeys(path []string, keys []statement.Key, person string, 
 	}
 	checkSet(c, path, keys)
 	for _, key := range keys {
-		if _, err := statement.ParseKey(string(key)); err != nil {
-			c.report(below(path, string(key)), "%v", err)
+		if !c.isDecoded || key.IsPasskey() {
+			if _, err := statement.ParseKey(string(key)); err != nil {
+				c.report(below(path, string(key)), "%v", err)
+			}
 		}
 		if other, taken := owners[key]; taken && other != person {
 			c.report(below(path, string(key)), "is already a key of %s: two users cannot share a key", other)
@@ -280,11 +284,10 @@ func below(path []string, more ...string) []string { return slices.Concat(path, 
 // checkSet reports members of a list that are out of order or repeated.
 func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 	for i := 1; i < len(list); i++ {
-		member := fmt.Sprint(list[i])
 		if list[i] == list[i-1] {
-			c.report(below(path, member), "is listed twice")
+			c.report(below(path, fmt.Sprint(list[i])), "is listed twice")
 		} else if list[i] < list[i-1] {
-			c.report(below(path, member), "is out of order: lists must be sorted")
+			c.report(below(path, fmt.Sprint(list[i])), "is out of order: lists must be sorted")
 		}
 	}
 }

@@ -20,7 +20,7 @@ func Draft(doc Document) ([]byte, error) {
 		return nil, err
 	}
 
-	payload, err := encode(&doc)
+	payload, err := Encode(&doc)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func Draft(doc Document) ([]byte, error) {
 // that Chain.Next fills in.
 func (d *Document) Size() int {
 	const filledIn = 200
-	payload, err := encode(d)
+	payload, err := Encode(d)
 	if err != nil {
 		return 0 // the caller will get this error later, from Draft
 	}

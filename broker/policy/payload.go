@@ -19,7 +19,7 @@ func Parse(payload []byte) (*Document, error) {
 		return nil, fmt.Errorf("policy: %w", err)
 	}
 
-	again, err := encode(doc)
+	again, err := Encode(doc)
 	if err != nil {
 		return nil, err
 	}
@@ -28,10 +28,11 @@ func Parse(payload []byte) (*Document, error) {
 			firstDifference(again, payload))
 	}
 
-	if err := doc.Check(); err != nil {
+	doc.index()
+	c := checker{doc: doc, isDecoded: true}
+	if err := c.checkAll(); err != nil {
 		return nil, err
 	}
-	doc.index()
 	return doc, nil
 }
 
@@ -48,8 +49,9 @@ func open(p statement.Proof) (*Document, []statement.Signer, error) {
 	return doc, signers, nil
 }
 
-// encode returns the canonical encoding: struct fields in declaration order, map keys sorted, nil lists as [].
-func encode(doc *Document) ([]byte, error) {
+// Encode returns the canonical encoding: struct fields in declaration order, map keys sorted, nil lists as []. Unlike
+// Draft, it does not check the document.
+func Encode(doc *Document) ([]byte, error) {
 	payload, err := json.Marshal(doc, json.Deterministic(true))
 	if err != nil {
 		return nil, fmt.Errorf("encode policy: %w", err)

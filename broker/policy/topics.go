@@ -126,16 +126,18 @@ func (d *Document) sections() map[Topic]any {
 
 // changedKeys returns the keys that were added, removed or given another value, sorted.
 func changedKeys[K ~string, V any](before, after map[K]V) []K {
-	changed := map[K]V{}
-	maps.Copy(changed, before)
+	var changed []K
 	for key, value := range after {
-		if old, had := before[key]; had && reflect.DeepEqual(old, value) {
-			delete(changed, key)
-		} else {
-			changed[key] = value
+		if old, had := before[key]; !had || !reflect.DeepEqual(old, value) {
+			changed = append(changed, key)
 		}
 	}
-	return slices.Sorted(maps.Keys(changed))
+	for key := range before {
+		if _, has := after[key]; !has {
+			changed = append(changed, key)
+		}
+	}
+	return sorted(changed)
 }
 
 // changes iterates over the changes to one part of the policy (the topic), oldest first, starting after the given

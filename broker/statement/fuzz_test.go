@@ -2,6 +2,7 @@ package statement_test
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/go-json-experiment/json"
@@ -69,6 +70,12 @@ func FuzzParseKey(f *testing.F) {
 	for _, s := range signtest.AllTypes("alice") {
 		f.Add(string(signtest.Public(s)))
 	}
+	// ParseKey reads Ed25519 keys without package ssh, so try near misses of one.
+	name, text, _ := strings.Cut(string(signtest.Public(signtest.Ed25519("alice"))), " ")
+	for _, other := range []string{text + "\n", "\r" + text, text + "AAAA", text[:len(text)-4], text[:len(text)-2] + "=="} {
+		f.Add(name + " " + other)
+	}
+	f.Add("ssh-rsa " + text)
 	f.Fuzz(func(t *testing.T, s string) {
 		k, err := statement.ParseKey(s)
 		if err != nil {

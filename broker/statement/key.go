@@ -2,7 +2,6 @@ package statement
 
 import (
 	"bytes"
-	"crypto/ed25519"
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/hex"
@@ -30,7 +29,7 @@ const keyHint = "use ed25519, ecdsa-p256, rsa of 3072 to 8192 bits, or a securit
 
 // ParseKey reads the canonical form: type, one space, base64; no options, no comment, no newline.
 func ParseKey(s string) (Key, error) {
-	_, text, ok := strings.Cut(s, " ")
+	name, text, ok := strings.Cut(s, " ")
 	if !ok || len(s) > maxKeyText {
 		return "", fmt.Errorf("key %.40q: expected the key type and base64 data as in a .pub file, without a comment", s)
 	}
@@ -39,6 +38,15 @@ func ParseKey(s string) (Key, error) {
 	if err != nil {
 		return "", fmt.Errorf("key %.40q: %w", s, err)
 	}
+
+	// A policy has thousands of Ed25519 keys, and package ssh is slow to parse them. Their canonical form is only a
+	// fixed header and the point. The length of the text matters because the base64 decoder skips newlines.
+	point, isEd25519 := bytes.CutPrefix(blob, []byte(ed25519Header))
+	isCanonical := name == ssh.KeyAlgoED25519 && len(text) == base64.StdEncoding.EncodedLen(len(blob))
+	if isEd25519 && isCanonical && checkEd25519Point(point) == nil {
+		return Key(s), nil
+	}
+
 	public, err := ssh.ParsePublicKey(blob)
 	if err != nil {
 		return "", fmt.Errorf("key %.40q: %w", s, err)
@@ -66,21 +74,11 @@ func KeyOf(public ssh.PublicKey) (Key, error) {
 }
 
 func textOf(public ssh.PublicKey) Key {
-	return Key(public.Type() + " " + base64.StdEncoding.EncodeToString(wireForm(public)))
+	return Key(public.Type() + " " + base64.StdEncoding.EncodeToString(public.Marshal()))
 }
 
 // ed25519Header precedes the point in the wire form of an Ed25519 key (RFC 8709).
 const ed25519Header = "\x00\x00\x00\x0bssh-ed25519\x00\x00\x00\x20"
-
-// wireForm is like public.Marshal, but avoids its use of reflection for Ed25519, the most common key type.
-func wireForm(public ssh.PublicKey) []byte {
-	if parsed, ok := public.(ssh.CryptoPublicKey); ok && public.Type() == ssh.KeyAlgoED25519 {
-		if point, ok := parsed.CryptoPublicKey().(ed25519.PublicKey); ok {
-			return append([]byte(ed25519Header), point...)
-		}
-	}
-	return public.Marshal()
-}
 
 // Public returns the parsed key, and nil for a Key that did not come from ParseKey, KeyOf or decoding.
 func (k Key) Public() ssh.PublicKey {
@@ -136,7 +134,7 @@ type skECDSAKey struct {
 func checkKeyType(public ssh.PublicKey) error {
 	switch public.Type() {
 	case ssh.KeyAlgoED25519:
-		point := bytes.TrimPrefix(wireForm(public), []byte(ed25519Header))
+		point := bytes.TrimPrefix(public.Marshal(), []byte(ed25519Header))
 		return checkEd25519Point(point)
 	case ssh.KeyAlgoSKED25519:
 		var w struct {

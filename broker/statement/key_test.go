@@ -199,6 +199,13 @@ func TestKeyRoundTrip(t *testing.T) {
 	}
 }
 
+func TestParsingAnEd25519KeyAllocatesLittle(t *testing.T) {
+	key := string(signtest.Public(signtest.Ed25519("alice")))
+	if got := testing.AllocsPerRun(10, func() { _, _ = statement.ParseKey(key) }); got > 5 {
+		t.Errorf("got %.0f allocations, want at most 5", got)
+	}
+}
+
 // Anybody can sign under a key of small order. The test computes all such points itself: eight times one of them is the
 // neutral element.
 func TestKeysOfSmallOrderAreRefused(t *testing.T) {
