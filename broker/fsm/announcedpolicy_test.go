@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"reflect"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
@@ -252,5 +253,23 @@ func TestAFoundingChainIsAdoptedAtOnce(t *testing.T) {
 	dep.accept(proofs[2])
 	if revision := dep.state.Chain().Ref().Revision; revision != 3 {
 		t.Errorf("at revision %d", revision)
+	}
+}
+
+func TestADelayedRevisionKeepsTheSignaturesThatWereAnnounced(t *testing.T) {
+	dep := newDeploymentWithCustodians(t)
+	announced := dep.signRevisionByCustodians("c1", "c2")
+	again := dep.signRevisionByCustodians("c2", "c3")
+	dep.accept(announced)
+	dep.now += 3600
+
+	d, err := dep.decideOnly(dep.command(again))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantKinds(t, d.Events, "PolicyAdopted")
+	d.Evolve(dep.state, d.Events[0])
+	if !reflect.DeepEqual(dep.state.Chain().Proof(3), announced) {
+		t.Error("the state has other signatures than the audit log")
 	}
 }

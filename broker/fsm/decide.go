@@ -18,6 +18,8 @@ import (
 type Decided struct {
 	Events  []event.Event // apply the events in order with Evolve, even if Decide returns an error
 	Outcome Outcome
+
+	verified policy.Chain // see transition.verified
 }
 
 // Outcome is the reply to a signed message: the index of its event, and the request and grant that it created or
@@ -87,7 +89,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 	default:
 		err = fmt.Errorf("command kind %.40q: %w", c.Kind, event.ErrUnknownVersion)
 	}
-	return Decided{Events: t.events, Outcome: out}, err
+	return Decided{Events: t.events, Outcome: out, verified: t.verified}, err
 }
 
 // transition decides one command: it reads the state and collects events.
@@ -102,6 +104,10 @@ type transition struct {
 	checks broker.ProposerChecks
 	starts []event.StartCheck
 	events []event.Event
+
+	// The policy history that results from this command's PolicyAdopted event, if the command has verified exactly the
+	// signatures in that event. Otherwise it is the zero Chain.
+	verified policy.Chain
 
 	isEnded    map[*Request]bool     // requests ended by this command, which the state does not show yet
 	extensions map[string][]*Request // open requests, by the grant that they extend; see extensionsOf

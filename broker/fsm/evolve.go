@@ -12,7 +12,11 @@ import (
 
 // Evolve applies one event to the state. It cannot fail, and it is the only function that changes a state. Apply the
 // events from Decide in order; the same events give the same state everywhere.
-func Evolve(s *State, e event.Event) {
+func Evolve(s *State, e event.Event) { Decided{}.Evolve(s, e) }
+
+// Evolve is like the function Evolve, but does not verify a policy revision again if Decide has just done so. The state
+// must be the one that Decide was given, and e must be the next of d.Events or a copy of it.
+func (d Decided) Evolve(s *State, e event.Event) {
 	head := e.Head()
 	before := s.now
 	s.index = head.Index + 1
@@ -22,7 +26,7 @@ func Evolve(s *State, e event.Event) {
 	}
 
 	s.countSpending(e, before)
-	s.apply(e)
+	s.apply(e, d.verified)
 	if p, carries := event.ProofOf(e); carries {
 		s.recordOutcome(p.Hash(), e)
 	}
@@ -35,10 +39,10 @@ func Evolve(s *State, e event.Event) {
 	}
 }
 
-func (s *State) apply(e event.Event) {
+func (s *State) apply(e event.Event, verified policy.Chain) {
 	switch e := e.(type) {
 	case *event.PolicyAdopted:
-		s.adoptPolicy(e)
+		s.adoptPolicy(e, verified)
 	case *event.PolicyAnnounced:
 		s.addAnnounced(e)
 	case *event.RevisionProposed:
@@ -319,10 +323,13 @@ func (s *State) loadRequest(r *Request) {
 	}
 }
 
-func (s *State) adoptPolicy(e *event.PolicyAdopted) {
-	next, err := extendChain(s.chain, e.Proof)
-	if err != nil {
-		return // unreachable, because Decide has already verified the revision
+// adoptPolicy puts a revision into effect. If next is not the zero Chain, it already ends with that revision.
+func (s *State) adoptPolicy(e *event.PolicyAdopted, next policy.Chain) {
+	if next.Ref().Revision == 0 {
+		var err error
+		if next, err = extendChain(s.chain, e.Proof); err != nil {
+			return // unreachable, because Decide has already verified the revision
+		}
 	}
 
 	before := s.chain.Current()

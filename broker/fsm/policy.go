@@ -64,6 +64,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	if err := cmp.Or(t.state.checkVoterListed(next), t.checkPins(next.Current(), hash)); err != nil {
 		return Outcome{}, err
 	}
+	t.verified = next
 	t.adoptRevision(next, adopted)
 	return outcomeOf(hash, t.events), nil
 }

@@ -18,7 +18,8 @@ import (
 type Replay struct {
 	state  *fsm.State
 	now    statement.Time // the auditor's clock: no event may be later
-	due    []event.Event  // the events still expected from the latest signed message
+	latest fsm.Decided    // the decision on the latest signed message
+	due    []event.Event  // the events still expected from that message
 	counts Counts
 	// The error for the first event that is dated in the future, or nil. It is held back until the end of the log,
 	// because a later restore from backup corrects the time and clears it.
@@ -85,7 +86,7 @@ func (r *Replay) take(leaf []byte, e event.Event) (_ event.Event, err error) {
 	}
 
 	r.due = r.due[1:]
-	fsm.Evolve(r.state, e)
+	r.latest.Evolve(r.state, e)
 	r.count(e)
 	return e, nil
 }
@@ -145,6 +146,7 @@ func (r *Replay) decide(e event.Event) error {
 	decided, err := fsm.Decide(r.state, r.withRules(command, e))
 	switch {
 	case len(decided.Events) > 0:
+		r.latest = decided
 		r.due = decided.Events
 		return nil
 	case carries && err != nil:

@@ -1,6 +1,7 @@
 package verifylog
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -142,15 +143,14 @@ func Verify(r AuditLog, each func(Event)) (Verified, error) {
 		return run.result, err
 	}
 
-	ahead := readAhead{take: run.take}
-	take := ahead.add
+	var tree *tiles.Tree
 	if r.Earlier.sound != nil && r.Earlier.head == r.Signed.LogHead && each == nil {
 		run = r.Earlier.sound
-		take = func(uint64, []byte) {}
+		tree, err = readInSteps(r, step, func(uint64, []byte) {}, run.forgetClaims)
+	} else {
+		tree, err = run.takeAll(r)
 	}
 
-	tree, err := readInSteps(r, step, take, run.forgetClaims)
-	ahead.advance(0)
 	run.end()
 	if err != nil {
 		return run.result, err
@@ -180,6 +180,30 @@ func (run *verification) end() {
 	run.result.Chain = state.Chain()
 	run.result.Last = state.Now()
 	run.result.Epoch = state.Epoch().Number
+}
+
+// takeAll reads the audit log and replays its events. Meanwhile, the signatures of the next events are verified.
+func (run *verification) takeAll(r AuditLog) (tree *tiles.Tree, err error) {
+	var waiting [][]byte // the leaves that have been read, but not yet replayed
+	events := func(yield func(event.Event) bool) {
+		tree, err = readInSteps(r, step, func(_ uint64, leaf []byte) {
+			// Copy the leaf, which would otherwise keep its whole bundle in memory while the next is read.
+			waiting = append(waiting, bytes.Clone(leaf))
+			var e event.Event
+			if bytes.Contains(leaf, []byte(`"proof":{`)) { // the replay usually need not decode any other event
+				e, _ = event.Decode(leaf) // the replay reports any error when it reaches this event
+			}
+			yield(e) // always true, because the loop below never ends early
+		}, run.forgetClaims)
+	}
+
+	index := r.From.Edge().Size
+	for e := range event.VerifyAhead(events, func(event.Event) bool { return true }) {
+		run.take(index, waiting[0], e)
+		waiting = slices.Delete(waiting, 0, 1)
+		index++
+	}
+	return tree, err
 }
 
 // take replays one event. After the first fault, events are only decoded and passed to the callback.
@@ -232,8 +256,8 @@ func (v Verified) excused(epoch uint64, head statement.LogHead) bool {
 
 // addReport collects what a host reports about the audit log itself: a complaint, or the tree head that it saw.
 func (run *verification) addReport(index uint64, e *event.HostReported, wrong error) {
-	var report statement.Report
-	if err := statement.DecodeStrict(e.Proof.Payload, &report); err != nil || wrong != nil {
+	report, _, err := statement.OpenAs[statement.Report](e.Proof) // finds the decoded report in the cache
+	if err != nil || wrong != nil {
 		return // the replay has already reported the problem
 	}
 	if report.What == statement.LogRefused {
