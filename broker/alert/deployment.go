@@ -10,10 +10,11 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// observeDeployment applies the rules about policies, brokers, keys and reviews.
-func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
-	by := func(next string) Alert {
-		return Alert{Person: row.Person, Actors: []statement.Person{statement.Person(row.Actor)}, Next: next}
+// observeDeployment applies the rules about policies, brokers, keys and reviews. The argument next is the result
+// of revisionIn.
+func (d *Detector) observeDeployment(ev event.Event, row summary.Event, next *policy.Document) {
+	by := func(command string) Alert {
+		return Alert{Person: row.Person, Actors: []statement.Person{statement.Person(row.Actor)}, Next: command}
 	}
 	clusterChanged := func() *Alert {
 		return d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
@@ -33,9 +34,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		d.adoptPolicy(e)
+		d.adoptPolicy(e, next)
 	case *event.PolicyAnnounced:
-		d.announcePolicy(e)
+		d.announcePolicy(e, next)
 	case *event.PolicyForked:
 		d.Contested = true
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh doctor"},
@@ -121,7 +122,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 }
 
 // announcePolicy raises the alert for a signed revision that will take effect after a delay.
-func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
+func (d *Detector) announcePolicy(e *event.PolicyAnnounced, next *policy.Document) {
 	if len(e.Stewards) == 0 {
 		d.Contested = true
 		command := "pim-ssh policy sign policy.yaml"
@@ -134,9 +135,8 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 		return
 	}
 
-	next, err := policy.Parse(e.Proof.Payload)
-	if err != nil {
-		return // brokers never announce a policy that does not parse
+	if next == nil {
+		return
 	}
 
 	// Raise this alert whatever the rule's threshold, and at least as a warning, because stewards have only a limited
@@ -158,10 +158,9 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 
 // adoptPolicy switches to a new revision. It raises the alerts about the revision under the previous settings, so that
 // a revision cannot turn off the alert about itself.
-func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
-	next, err := policy.Parse(e.Proof.Payload)
-	if err != nil {
-		return // brokers never adopt a policy that does not parse
+func (d *Detector) adoptPolicy(e *event.PolicyAdopted, next *policy.Document) {
+	if next == nil {
+		return
 	}
 
 	about := Alert{Next: "pim-ssh policy show"}

@@ -132,8 +132,9 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 
 	d.observeCodes(event.ChecksOf(e), statement.Person(row.Actor))
 	d.signOff = d.signOffIn(e)
-	d.routine = d.observeRoutine(e)
-	d.observeDeployment(e, row)
+	next := revisionIn(e)
+	d.routine = d.observeRoutine(e, next)
+	d.observeDeployment(e, row, next)
 	d.signOff = SignOff{}
 	return row
 }

@@ -74,6 +74,6 @@ func (d *Detector) onlyRenews(next policy.Document) bool {
 	next.Revision = d.doc.Revision
 	next.Previous = d.doc.Previous
 	next.Expires = d.doc.Expires
-	payload, err := policy.Draft(next)
+	payload, err := policy.Encode(new(next.Sorted()))
 	return err == nil && bytes.Equal(payload, d.Policy)
 }

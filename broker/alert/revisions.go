@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
@@ -12,6 +13,18 @@ import (
 )
 
 // From rules version 10, an open alert about a revision means that no second steward has seen it, or that it is grave.
+
+// revisionIn returns the revision that an event adopts or announces. It returns nil for any other event, and for a
+// policy that does not parse, which brokers never accept.
+func revisionIn(ev event.Event) (next *policy.Document) {
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
+		next, _ = policy.Parse(e.Proof.Payload)
+	case *event.PolicyAnnounced:
+		next, _ = policy.Parse(e.Proof.Payload)
+	}
+	return next
+}
 
 // isReviewed reports whether two different stewards have signed the next revision, and it is not grave.
 func (d *Detector) isReviewed(next *policy.Document, proof statement.Proof) bool {

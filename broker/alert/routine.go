@@ -23,17 +23,16 @@ const (
 
 // observeRoutine recognises routine events, such as a harmless policy change, whose alerts need no acknowledgement. It
 // returns the alert rule that such an event triggers, or "" if the event is not routine. Call it before the alert rules
-// see the event.
-func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
+// see the event. The argument next is the result of revisionIn.
+func (d *Detector) observeRoutine(ev event.Event, next *policy.Document) policy.AlertRule {
 	if d.Rules < feature.RoutineAlerts {
 		return ""
 	}
 
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		next, err := policy.Parse(e.Proof.Payload)
-		if err != nil {
-			return "" // cannot happen, because brokers adopt only policies that parse
+		if next == nil {
+			return ""
 		}
 		d.observeJoinersAndRenewal(next)
 		bringsBackLeaver := d.observeLeavers(next)
@@ -51,7 +50,7 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 			return policy.PolicyChange
 		}
 	case *event.PolicyAnnounced:
-		if next, err := policy.Parse(e.Proof.Payload); err == nil && !d.Contested && d.isReviewed(next, e.Proof) {
+		if next != nil && !d.Contested && d.isReviewed(next, e.Proof) {
 			return policy.PolicyChange
 		}
 	case *event.KeysBlocked:
