@@ -210,7 +210,7 @@ type keptEvents struct {
 // the key blocks, unblocks and requests that the archive snapshot kept.
 func (s *Server) eventsOrKept(index uint64) (leaves [][]byte, end uint64, grown <-chan struct{}, err error) {
 	if index >= s.cluster.First() {
-		leaves, grown, err = s.cluster.Events(index, historyPage)
+		leaves, grown, err = s.cluster.Events(index, batch)
 		return leaves, index + uint64(len(leaves)), grown, err
 	}
 

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -177,5 +178,19 @@ func TestAStartDoesNotSearchTheWholeLogForBlocks(t *testing.T) {
 	s.must(restarted.history.Load(runner.File))
 	if found := awaitBlocks(restarted).found; len(found) != 2 || log.index.Load() != savedAt {
 		t.Errorf("it found %d blocks, and read from event %d instead of %d", len(found), log.index.Load(), savedAt)
+	}
+}
+
+// After a kill, the search for blocks may pass many policy revisions, each of up to a megabyte.
+func TestTheSearchForBlocksReadsFewEventsAtOnce(t *testing.T) {
+	t.Parallel()
+	s := newTestBroker(t, nil, nil)
+	for n := range 70 {
+		s.enrol(statement.HostName(fmt.Sprint("app", n)), "web")
+	}
+	leaves, end, _, err := s.server.eventsOrKept(0)
+	s.must(err)
+	if len(leaves) != 64 || end != 64 {
+		t.Errorf("got %d events and continue at %d, want 64", len(leaves), end)
 	}
 }

@@ -64,7 +64,9 @@ func newDerived() derived {
 		Index: newIndex(), Retained: map[uint64][]byte{}}
 }
 
-const batchSize = 256
+// batchSize is how many events are read at once. It is small because they are all in memory while h.mu is held, and
+// each may be a policy revision of up to a megabyte.
+const batchSize = 32
 
 // New returns a history that has not read any of the log yet. The callback receives each event and alert.
 func New(log Log, tell func(summary.Event)) *History {

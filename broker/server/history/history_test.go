@@ -60,3 +60,22 @@ func TestBrokersAgreeHoweverTheyReadTheLog(t *testing.T) {
 		t.Error("an altered file is taken")
 	}
 }
+
+// Each event may be a policy revision of up to a megabyte, and API requests wait while a batch is read.
+func TestCatchUpHoldsFewEventsAtOnce(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(d.Clock())
+	for range 300 {
+		log.Code("alice", true)
+	}
+
+	var h *History
+	var most uint64
+	h = New(new(logtest.Leaves).Follow(log), func(row summary.Event) {
+		most = max(most, h.derived.Detector.Events-row.Index) // the callback runs under the lock, after each batch
+	})
+	must(t, h.CatchUp(t.Context()))
+	if got := h.End().Events; got != uint64(len(log.Events)) || most > 32 {
+		t.Errorf("read %d of %d events, and up to %d at once; want all, and at most 32 at once", got, len(log.Events), most)
+	}
+}

@@ -41,6 +41,8 @@ func (h *History) End() (end Position) {
 	return end
 }
 
+const rowsPerPage = 256
+
 // Rows returns the next page of events and alerts after a position, in order. The page is empty at the end of the log.
 func (h *History) Rows(after Position) ([]Row, error) { return h.rows(after, true) }
 
@@ -48,7 +50,7 @@ func (h *History) Rows(after Position) ([]Row, error) { return h.rows(after, tru
 func (h *History) WholeRows(after Position) ([]Row, error) { return h.rows(after, false) }
 
 func (h *History) rows(after Position, expand bool) ([]Row, error) {
-	end := min(h.End().Events, after.Events+batchSize)
+	end := min(h.End().Events, after.Events+rowsPerPage)
 	if end < after.Events || end == 0 {
 		return nil, nil
 	}
@@ -70,7 +72,7 @@ func (h *History) rows(after Position, expand bool) ([]Row, error) {
 				rows = append(rows, Row{one, within})
 			}
 		}
-		if len(rows) >= batchSize {
+		if len(rows) >= rowsPerPage {
 			end = index + 1
 		}
 	}
