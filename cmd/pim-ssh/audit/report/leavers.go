@@ -192,10 +192,10 @@ func (p *period) outcomeOf(l *leaver) (_ outcome, cutOff statement.Time) {
 			cutOff = max(cutOff, p.blockedSince(c))
 		case isRemoved && !survivesRemoval(doc, c):
 			cutOff = max(cutOff, l.removed, p.since)
+		case (isRemoved || name.FromDirectory()) && slices.ContainsFunc(l.named, isBlocked):
+			return outcomeMissed, 0
 		case isRemoved:
 			return outcomeNotBlocked, 0
-		case name.FromDirectory() && slices.ContainsFunc(l.named, isBlocked):
-			return outcomeMissed, 0
 		default:
 			return outcomeHasAccess, 0
 		}

@@ -148,7 +148,7 @@ func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
 }
 
 func TestARemovedUserMayStillBeInAnEligibleSSOGroup(t *testing.T) {
-	for eligible, want := range map[policy.Name]string{"corp:dba": "zoe (removed, not blocked)", "bob": `id="cut-off">1<`} {
+	for eligible, want := range map[policy.Name]string{"corp:dba": "zoe (the block missed)", "bob": `id="cut-off">1<`} {
 		d := brokertest.New(t, func(doc *policy.Document) {
 			addUsers("zoe")(doc)
 			brokertest.NewProvider(t, "corp").AddTo(doc)

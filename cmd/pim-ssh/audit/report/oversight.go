@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
@@ -25,7 +24,7 @@ type revision struct {
 
 // Shown returns the changes for the page. It leaves out the policy's new expiry date, which nearly every revision has.
 func (r revision) Shown() []string {
-	return slices.DeleteFunc(slices.Clone(r.Changes), func(line string) bool { return strings.HasPrefix(line, "the policy expires ") })
+	return slices.DeleteFunc(slices.Clone(r.Changes), func(line string) bool { return brief(line) == "" })
 }
 
 // maxChanges is the maximum number of changes that the report lists for one revision.

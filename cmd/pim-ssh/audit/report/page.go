@@ -95,7 +95,7 @@ func (p *period) render(to io.Writer, head statement.LogHead) error {
 
 	t, err := template.New("").Funcs(template.FuncMap{
 		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
-		"date": date, "count": text.Count, "about": roughly, "brief": withoutFingerprints, "ending": ending,
+		"date": date, "count": text.Count, "about": roughly, "brief": brief, "ending": ending,
 		"some": some[string], "users": some[statement.Person], "hosts": some[statement.HostName],
 		"names": func(people []statement.Person) string { return text.Join(people, ", ") },
 		"min":   func(a, b int) int { return min(a, b) },
@@ -108,10 +108,14 @@ func (p *period) render(to io.Writer, head statement.LogHead) error {
 
 func date(at statement.Time) string { return at.Std().Format("2006-01-02 15:04") }
 
-var fingerprint = text.LazyRegexp(`(?:(?:the )?(pass)?key )?SHA256:[A-Za-z0-9+/]{43}`)
+var (
+	fingerprint = text.LazyRegexp(`(?:(?:the )?(pass)?key )?SHA256:[A-Za-z0-9+/]{43}`)
+	expiry      = text.LazyRegexp(`(?:^|; )the policy expires [0-9TZ:-]+(?:, was [0-9TZ:-]+)?`)
+)
 
-func withoutFingerprints(line string) string {
-	return text.Printable(fingerprint().ReplaceAllString(line, "a ${1}key"))
+// brief leaves out of a line what only the JSON has: fingerprints, and the policy's new expiry date.
+func brief(line string) string {
+	return text.Printable(expiry().ReplaceAllString(fingerprint().ReplaceAllString(line, "a ${1}key"), ""))
 }
 
 // ending says how an access ended, without the time, which has its own column.

@@ -26,8 +26,8 @@ type accessReviews struct {
 	// Incomplete is set if answers or grants from before the period may be in an archive that could not be read.
 	Incomplete bool `json:"incomplete"`
 
-	Due, Reviewed int      `json:"-"` // totals of the rounds' users
-	Missed        []string `json:"-"` // such as "bob for root"
+	Due, Reviewed, NotYetDue int      `json:"-"` // totals of the rounds' users
+	Missed                   []string `json:"-"` // such as "bob for root"
 
 	history *summary.Follower
 	answers map[statement.RoleName][]*answer
@@ -189,6 +189,10 @@ func (p *period) finishReviews() {
 		}
 		r.Due += len(one.Users)
 		r.Reviewed += len(one.Users) - len(one.NotReviewed)
+		if one.IsOpen {
+			r.NotYetDue += len(one.NotReviewed)
+			continue
+		}
 		for _, user := range one.NotReviewed {
 			r.Missed = appendNew(r.Missed, string(user)+" for "+string(one.Role))
 		}
