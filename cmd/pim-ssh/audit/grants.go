@@ -66,7 +66,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			case isJSON:
 				err = cmp.Or(term.JSONLines(env.Term, answer.Grants), last.print(env, answer.Verdict, answer.Unenforced...))
 			default:
-				printGrants(env, answer.Grants)
+				printGrants(env, answer.Grants, all)
 			}
 			if err != nil {
 				return err

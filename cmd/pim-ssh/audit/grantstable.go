@@ -27,7 +27,8 @@ const (
 var grantsHeader = []string{"ID", "PERSON", "ROLE", "HOSTS", "AS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON",
 	"REQUESTED", "MFA", "APPROVALS", "STATE", "DONE"}
 
-func printGrants(env *cli.Env, found []reader.Grant) {
+// printGrants prints the table of grants. In a pipe it has only the columns that scripts rely on, unless all is set.
+func printGrants(env *cli.Env, found []reader.Grant, all bool) {
 	if len(found) == 0 {
 		env.Term.Info("no matching grants or break-glass sessions")
 		return
@@ -46,7 +47,15 @@ func printGrants(env *cli.Env, found []reader.Grant) {
 		table.Rows = append(table.Rows, cells)
 	}
 
-	if columns := env.Term.Columns(); columns == 0 || columns >= minTableWidth {
+	columns := env.Term.Columns()
+	if columns == 0 && !all {
+		first, end := slices.Index(grantsHeader, "REQUESTED"), slices.Index(grantsHeader, "STATE")
+		table.Header = slices.Concat(grantsHeader[:first], grantsHeader[end:])
+		for i, row := range table.Rows {
+			table.Rows[i] = slices.Delete(row, first, end)
+		}
+	}
+	if columns == 0 || columns >= minTableWidth {
 		env.Term.PrintTable(table)
 		return
 	}

@@ -50,7 +50,7 @@ func TestGrantsShowEveryColumnAtAnyWidth(t *testing.T) {
 		60:  {"g-k7q2", "alice", "dba", "db1", "root", "12:00 CET", "13:00 CET", "bob", "INC-42", "replica lag", "expired"},
 	} {
 		env, out := inBerlin(term.Options{Columns: columns})
-		printGrants(env, []reader.Grant{{Access: grant, Verdict: verdict.Of()}})
+		printGrants(env, []reader.Grant{{Access: grant, Verdict: verdict.Of()}}, false)
 		checkShown(t, out.String(), columns, want...)
 	}
 	env, _ := inBerlin(term.Options{})
