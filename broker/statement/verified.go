@@ -34,7 +34,7 @@ const (
 	generationSize = 4096    // proofs in each of the two maps
 	maxRemembered  = 2 << 10 // largest payload, in bytes, whose decoded body is cached
 	maxBatches     = 128     // how many report batches are cached even though they exceed maxRemembered
-	grownBatches   = 1024    // the same, after GrowCache
+	grownBatches   = 512     // the same, after GrowCache
 )
 
 var (

@@ -111,7 +111,7 @@ func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.T
 
 	// Several checks read each of these messages. Verify them now, and make room for all of them in the cache, so that
 	// they are decoded only once.
-	statement.GrowCache(2 * len(indexes))
+	statement.GrowCache(len(indexes))
 	for range event.VerifyAhead(maps.Values(g.events), func(event.Event) bool { return true }) {
 	}
 	for _, s := range g.subjects {
@@ -270,14 +270,15 @@ func (g *gathering) addSelected(s *subject) error {
 }
 
 // addHosts adds each host's reports from around the time of its grants and sessions. The host's last report before a
-// grant is needed too, so the search looks back first an hour, then two days, and finally to the start of the log.
+// grant is needed too, so the search looks back first an hour, then to the host's daily report, then two days, and
+// finally to the start of the log.
 func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
 	if len(subjects) > fewHosts {
 		if err := g.members.readAll(); err != nil && !errors.Is(err, ErrNeedsArchive) {
 			return err
 		}
 	}
-	for _, lead := range []statement.Seconds{3600, 2 * statement.Day, 0} {
+	for _, lead := range []statement.Seconds{3600, statement.Day + 3600, maxSilence, 0} {
 		var scans []*hostScan
 		var keepers []*keeper
 		var horizon statement.Time

@@ -3,7 +3,7 @@ package reader
 import "pim-ssh/broker/summary"
 
 // groupReports is roughly how many reports are verified together. Each takes about 2 kB of memory during that time.
-const groupReports = 50_000
+const groupReports = 25_000
 
 // groupsOf divides grants and sessions into groups of roughly "limit" host reports each. The grants in a group are
 // verified together, in one pass over their hosts' reports.

@@ -10,7 +10,7 @@ import (
 )
 
 func TestGrantsWithManyRunsAreVerifiedInGroups(t *testing.T) {
-	grant := &summary.Access{Kind: summary.ByGrant, SudoRuns: 10_000}
+	grant := &summary.Access{Kind: summary.ByGrant, SudoRuns: groupReports / 5}
 	var sizes []int
 	for _, group := range groupsOf([]*summary.Access{grant, {Kind: summary.ByGap}, grant, grant}, groupReports) {
 		sizes = append(sizes, len(group))

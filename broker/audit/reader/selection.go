@@ -260,7 +260,7 @@ var errReadEarlier = errors.New("an event refers to one before the first that wa
 
 // bundleCacheSize is how many bytes of the log stay in memory once grants are listed. Verifying them returns to the
 // same bundles: for the grants' own events, for their hosts' reports, and in each search by time.
-const bundleCacheSize = 48 << 20
+const bundleCacheSize = 40 << 20
 
 // Grants returns the matching grants and break-glass or console sessions that were open in the period, oldest first. If
 // the question has an ID, it returns only that one.
