@@ -113,7 +113,7 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 		}
 		return fsm.MayReviewBreakglass(doc, session, by.Person)
 	case statement.Attestation:
-		return doc.ReviewsEligibility(by.Person, b.Role)
+		return doc.ReviewsEligibility(by.Person, b.Role) && !(b.Keep && slices.Contains(b.People, by.Person))
 	}
 	return true
 }
@@ -161,7 +161,7 @@ func matches(ev event.Event, body statement.Body) bool {
 	case *event.EntryReviewed:
 		return isSigner && !review.Entry.IsZero()
 	case *event.EligibilityReviewed:
-		return isSigner && body.Header().Kind == statement.KindAttestation
+		return isSigner && body.Header().Kind == statement.KindAttestation && isFresh(body, ev)
 	}
 	return isSigner
 }

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -39,6 +40,32 @@ func TestAWrongClockDoesNotMakeAReportAForgery(t *testing.T) {
 		err = checker.Check(&event.HostReported{Host: "db1", Proof: proof}, eventcheck.Subject{})
 		if (err == nil) != step.isValid {
 			t.Errorf("%s: got %v", step.what, err)
+		}
+	}
+}
+
+func TestBrokersCannotMakeUpAnAnswerInAnAccessReview(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		role := doc.Roles["db-admin"]
+		role.Review = &policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"alice", "carol"}}
+		doc.Roles["db-admin"] = role
+	})
+	for _, c := range []struct {
+		what    string
+		by      statement.Person
+		age     statement.Seconds
+		isValid bool
+	}{
+		{"a new answer", "carol", 0, true},
+		{"an answer from the previous round", "carol", 90 * statement.Day, false},
+		{"a reviewer who keeps herself", "alice", 0, false},
+	} {
+		body := statement.Attestation{Head: d.Head(statement.KindAttestation, c.by), Role: "db-admin", Keep: true,
+			People: []statement.Person{"alice"}, Reason: "still on the team"}
+		e := &event.EligibilityReviewed{Person: c.by, Proof: d.Sign(body, c.by)}
+		e.At = body.Created.Add(c.age)
+		if err := eventcheck.New(hostverify.Trust{Chain: d.Chain}).Check(e, eventcheck.Subject{}); (err == nil) != c.isValid {
+			t.Errorf("%s: got %v", c.what, err)
 		}
 	}
 }
