@@ -92,8 +92,8 @@ func (d *Detector) updateEligibility() {
 		}
 		for person, use := range role.People {
 			if _, is := slices.BinarySearch(eligible, person); !is {
-				// An answer about a member of an SSO group does not depend on whom the policy lists.
-				if use.Eligible != 0 || d.Rules < feature.SSOReviews {
+				// Keep the answer about a user who may still get the role through an SSO group.
+				if d.Rules < feature.SSOReviews || (use.Eligible != 0 && len(summary.EligibleGroups(d.doc, name, person, d.Now)) == 0) {
 					use.Answer = nil
 				}
 				use.Eligible = 0

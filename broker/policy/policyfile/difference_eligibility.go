@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // eligibility reports who gains or loses the right to request or approve the role. The policy's groups are expanded to
@@ -65,6 +66,9 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 			c.addRight(person, fmt.Sprintf(" %s %s%s%s", now, role, bound, wasBound(removed)))
 		}
 		for _, bound := range removed {
+			if groups := c.new.PossibleGroups(statement.Person(person), after.names); len(groups) > 0 {
+				bound += ", except as a member of " + text.Join(groups, " or ")
+			}
 			if len(added) == 0 {
 				lost = append(lost, fmt.Sprintf("%s %s %s%s", person, no, role, bound))
 			}

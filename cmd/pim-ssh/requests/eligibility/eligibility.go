@@ -295,6 +295,9 @@ func explainRemovals(c *cli.Connection, shown []alert.Eligibility, removed []sta
 		case !slices.Contains(removed, e.Person):
 		case len(e.SSOGroups) == 0:
 			listed = append(listed, e.Person)
+			if groups := summary.EligibleGroups(c.Policy(), e.Role, e.Person, c.Clock()); len(groups) > 0 {
+				c.Term.Warn("if %s is in %s, also remove them there in the directory", e.Person, cli.List(groups))
+			}
 		default:
 			c.Term.Warn("%s stays eligible until removed from %s in the directory", e.Person, cli.List(e.SSOGroups))
 		}
