@@ -16,8 +16,8 @@ import (
 // MFA is the MFA that came with a request or an approval. The zero value means none.
 type MFA struct {
 	Method policy.FactorKind `json:"method"`
-	// Proven is true if the user's or the identity provider's signature proves the method. Otherwise only brokers
-	// checked it.
+	// Proven is true if the user's or the identity provider's signature proves the method. It is false for TOTP,
+	// which only brokers check, and for a message that was not verified.
 	Proven bool `json:"proven"`
 }
 
@@ -31,15 +31,17 @@ var mfaNames = map[policy.FactorKind]string{
 	policy.SecurityKey:      "security key",
 	policy.SecurityKeyTouch: "security key (touch only)",
 	policy.SignInFactor:     "SSO MFA",
-	policy.TOTP:             "TOTP",
 }
 
 // String describes the MFA in a few words.
 func (m MFA) String() string {
-	if m.Proven || m.Method == policy.NoFactor {
+	switch {
+	case m.Proven || m.Method == policy.NoFactor:
 		return mfaNames[m.Method]
+	case m.Method == policy.TOTP:
+		return "TOTP (checked only by brokers)"
 	}
-	return mfaNames[m.Method] + " (checked only by brokers)"
+	return mfaNames[m.Method] + " (unverified)"
 }
 
 // Approval is one signed approval of a request.

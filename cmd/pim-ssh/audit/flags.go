@@ -19,13 +19,14 @@ import (
 
 // SelectionFlags are the flags that select events or grants.
 type SelectionFlags struct {
-	since, until, person, host, role string
-	noIndex                          bool
+	since, until, person, role string
+	hosts                      []string // only the last one counts
+	noIndex                    bool
 }
 
 // Filters returns SelectionFlags with the given values, as if they had been set on the command line.
 func Filters(since, until, person, host, role string) SelectionFlags {
-	return SelectionFlags{since: since, until: until, person: person, host: host, role: role}
+	return SelectionFlags{since: since, until: until, person: person, hosts: []string{host}, role: role}
 }
 
 // Add adds the flags to a command.
@@ -33,10 +34,17 @@ func (f *SelectionFlags) Add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` onwards: 2026-12-01, today, monday (all UTC) or 7d")
 	cmd.Flags().StringVar(&f.until, "until", "", "only before this `TIME`")
 	cmd.Flags().StringVar(&f.person, "user", "", "only activity by or about this `USER`")
-	cmd.Flags().StringVar(&f.host, "host", "", "only activity on this `HOST`")
+	cmd.Flags().StringArrayVar(&f.hosts, "host", nil, "only activity on this `HOST`")
 	cmd.Flags().StringVar(&f.role, "role", "", "only activity involving this `ROLE`")
 	cmd.Flags().BoolVar(&f.noIndex, "no-index", false, "scan the audit log itself instead of trusting the brokers' "+
 		"indexes, which could omit events")
+}
+
+func (f SelectionFlags) host() string {
+	if len(f.hosts) == 0 {
+		return ""
+	}
+	return f.hosts[len(f.hosts)-1]
 }
 
 // Selection validates the flags and converts them to a reader.Selection, which the caller must open.
@@ -51,12 +59,16 @@ func (f SelectionFlags) Selection(env *cli.Env) (*reader.Selection, error) {
 		return nil, cli.Usage("use a later --until; events at exactly that time are excluded", "--until must be later "+
 			"than --since")
 	}
-	if _, err := statement.ParseHostName(f.host); err != nil && f.host != "" {
+	host := f.host()
+	if len(f.hosts) > 1 {
+		env.Term.Warn("warning: only the last --host counts: %s", host)
+	}
+	if _, err := statement.ParseHostName(host); err != nil && host != "" {
 		return nil, cli.Usage("use one host name, as shown by pim-ssh host list", "--host: %v", err)
 	}
 
 	return &reader.Selection{NoIndex: f.noIndex, Question: summary.Question{Since: since, Until: until,
-		Person: cli.TypedUser(f.person), Host: statement.HostName(f.host), Role: statement.RoleName(f.role)}}, nil
+		Person: cli.TypedUser(f.person), Host: statement.HostName(host), Role: statement.RoleName(f.role)}}, nil
 }
 
 func (f SelectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*reader.Selection, error) {

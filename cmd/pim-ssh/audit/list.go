@@ -30,7 +30,7 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 		Args: cli.NoArgs("pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list := listing{env: env}
-			if flags == (SelectionFlags{noIndex: flags.noIndex}) {
+			if cmp.Or(flags.since, flags.until, flags.person, flags.host(), flags.role) == "" {
 				return TellFailure(env, list.printAll(cmd.Context(), *dir), nil)
 			}
 			return TellFailure(env, list.printSelected(cmd.Context(), flags, *dir), nil)

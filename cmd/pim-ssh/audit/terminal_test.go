@@ -45,7 +45,7 @@ func TestGrantsShowEveryColumnAtAnyWidth(t *testing.T) {
 		Accounts: []statement.Account{"root"}, From: until - 3600, Until: until, Approvers: []statement.Person{"bob"},
 		Ticket: "INC-42", Reason: "replica lag", State: string(broker.PhaseLapsed)}
 	for columns, want := range map[int][]string{
-		0:   {"g-k7q2 alice dba db1 root 2026-12-01T11:00:00Z 2026-12-01T12:00:00Z bob INC-42 replica lag - none - lapsed"},
+		0:   {"g-k7q2 alice dba db1 root 2026-12-01T11:00:00Z 2026-12-01T12:00:00Z bob INC-42 replica lag lapsed"},
 		200: {"g-k7q2 alice dba db1 root 12:00 CET 13:00 CET bob INC-42 replica lag - none - expired"},
 		60:  {"g-k7q2", "alice", "dba", "db1", "root", "12:00 CET", "13:00 CET", "bob", "INC-42", "replica lag", "expired"},
 	} {

@@ -2,9 +2,13 @@ package report
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -23,8 +27,10 @@ func (f flags) period(env *cli.Env) (*period, error) {
 		return p, err
 	}
 
+	if len(f.hosts) > 0 && len(f.labels) > 0 {
+		return nil, cli.Usage("name all the hosts, or make two reports", "--host and --label cannot be combined")
+	}
 	p.Scope = &scope{}
-	p.file += "-some-hosts" // so that it cannot replace the report on all hosts
 	for _, typed := range f.hosts {
 		name, err := statement.ParseHostName(typed)
 		if err != nil {
@@ -33,7 +39,17 @@ func (f flags) period(env *cli.Env) (*period, error) {
 		p.Scope.wanted.Names = appendNew(p.Scope.wanted.Names, name)
 	}
 	p.Scope.wanted.Labels, err = cli.ParseLabels(f.labels)
+	p.file += "-" + fileNameFor(slices.Concat(f.hosts, f.labels))
 	return p, err
+}
+
+// fileNameFor returns a part of a file name that differs for each choice of hosts.
+func fileNameFor(typed []string) string {
+	name := strings.Join(typed, "+")
+	if len(name) > 60 {
+		return fmt.Sprintf("hosts-%.4x", sha256.Sum256([]byte(name)))
+	}
+	return name
 }
 
 func (f flags) dates(env *cli.Env) (*period, error) {
@@ -51,7 +67,7 @@ func (f flags) dates(env *cli.Env) (*period, error) {
 		p.file = name
 		return p, nil
 	case calendar != "" || f.since == "":
-		return nil, cli.Usage("pim-ssh audit report --since 2026-03-15 --until 2027-03-15",
+		return nil, cli.Usage("pim-ssh audit report --since 2025-12-15 --until 2026-12-15",
 			"give either --month, --quarter, or --since with an optional --until")
 	}
 
@@ -63,7 +79,7 @@ func (f flags) dates(env *cli.Env) (*period, error) {
 		return nil, cli.Usage("use an earlier --since; dates are in UTC", "--since %s is in the future", f.since)
 	}
 	first := s.Since.Std().Format(time.DateOnly)
-	last := (cmp.Or(s.Until, now+1) - 1).Std().Format(time.DateOnly)
+	last := min(cmp.Or(s.Until, broker.Never)-1, now).Std().Format(time.DateOnly)
 	// Without --until, allow for brokers whose clocks are ahead of this computer's.
 	p := newPeriod(first+" to "+last, s.Since, cmp.Or(s.Until, now.Add(statement.Day)))
 	p.file = first + "-to-" + last

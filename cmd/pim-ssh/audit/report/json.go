@@ -1,6 +1,9 @@
 package report
 
 import (
+	"maps"
+	"slices"
+
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
@@ -14,7 +17,8 @@ type result struct {
 
 	Since           statement.Time                 `json:"since"`
 	Until           statement.Time                 `json:"until"`
-	Grants          []string                       `json:"grants"` // the IDs of all grants and sessions
+	Hosts           []statement.HostName           `json:"hosts,omitempty"` // set if the report covers only these
+	Grants          []string                       `json:"grants"`          // the IDs of all grants and sessions
 	Revisions       []revision                     `json:"revisions"`
 	AccessReviews   accessReviews                  `json:"access_reviews"`
 	Alerts          []alert.Alert                  `json:"alerts"`
@@ -29,6 +33,9 @@ func (p *period) result(file string) result {
 	r := result{File: file, Events: p.Events, Verdict: p.Verdict, Since: p.since, Until: p.end() + 1, Revisions: p.Revisions,
 		Privileges: p.privileges, GrantsByHour: map[statement.RoleName][24]int{}, StandingByDay: p.standingByDay,
 		UnapprovedByDay: make([]int, len(p.standingByDay)), AccessReviews: p.AccessReviews}
+	if p.Scope != nil {
+		r.Hosts = slices.Sorted(maps.Keys(p.Scope.hosts))
+	}
 	for _, a := range p.Accesses {
 		r.Grants = append(r.Grants, a.ID)
 	}

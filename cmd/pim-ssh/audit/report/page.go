@@ -225,7 +225,7 @@ func (p *page) addUnused() {
 		if doc.Roles[name].Emergency || !p.Scope.hasRole(doc.Roles[name]) {
 			continue
 		}
-		eligible := doc.EligiblePeople(name, p.Last)
+		eligible := doc.EligiblePeople(name, cmp.Or(p.Last, p.end()))
 		u := unused{name, len(eligible),
 			slices.DeleteFunc(eligible, func(person statement.Person) bool { return p.role(name).uses[person] != nil })}
 		p.Idle = p.Idle + len(u.People)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -46,7 +47,7 @@ func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 	if err != nil {
 		return err
 	}
-	if p.Events == 0 {
+	if p.Events == 0 && events.Fleet().RevisionAt(p.until-1) == 0 {
 		return cli.Missing("choose another --month, --quarter or --since", "the audit log has no events in %s", p.Name)
 	}
 
@@ -70,6 +71,10 @@ func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 		if p.Scope.keep(g.Access) {
 			p.addAccess(g.Access)
 		}
+	}
+	if r := p.AccessReviews; r.Incomplete && len(r.Rounds) > 0 {
+		counted = counted.And(verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: reader.EventsNotChecked,
+			Text: "earlier answers in access reviews may be in an archive that could not be read"}))
 	}
 	p.Verdict = p.Scope.narrow(reader.Join(counted, answer.Verdict))
 	p.noteGaps()

@@ -26,8 +26,8 @@ type accessReviews struct {
 	// Incomplete is set if answers or grants from before the period may be in an archive that could not be read.
 	Incomplete bool `json:"incomplete"`
 
-	Due, Reviewed, NotYetDue int      `json:"-"` // totals of the rounds' users
-	Missed                   []string `json:"-"` // such as "bob for root"
+	Due, Reviewed, Late, NotYetDue int      `json:"-"` // totals of the rounds' users
+	Missed                         []string `json:"-"` // such as "bob for root"
 
 	history *summary.Follower
 	answers map[statement.RoleName][]*answer
@@ -184,7 +184,11 @@ func (p *period) finishReviews() {
 		for _, a := range r.answers[one.Role] {
 			if a.At >= one.Start && a.At < one.next {
 				one.Answers = append(one.Answers, a)
-				one.NotReviewed = cli.Without(one.NotReviewed, a.Users...)
+				rest := cli.Without(one.NotReviewed, a.Users...)
+				if a.At >= one.Deadline {
+					r.Late += len(one.NotReviewed) - len(rest)
+				}
+				one.NotReviewed = rest
 			}
 		}
 		r.Due += len(one.Users)

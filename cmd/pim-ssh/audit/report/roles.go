@@ -282,7 +282,9 @@ func (r *roleCounts) UnapprovedUsers() []statement.Person {
 // Approvers returns who approved a grant of the role.
 func (r *roleCounts) Approvers() (all []statement.Person) {
 	for _, u := range r.uses {
-		all = append(all, u.Approvers...)
+		if u.Grants > 0 { // otherwise they approved it before the period
+			all = append(all, u.Approvers...)
+		}
 	}
 	slices.Sort(all)
 	return slices.Compact(all)

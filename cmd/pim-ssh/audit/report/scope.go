@@ -18,7 +18,7 @@ import (
 // scope limits a report to some hosts. A nil scope includes everything. Whatever affects the whole deployment, such as
 // an admin role, a block or a policy revision, is in every scope.
 type scope struct {
-	wanted policy.Selector // the values of --host and --label
+	wanted policy.Selector // the values of --host or --label
 	fleet  *summary.Follower
 	hosts  map[statement.HostName][]map[string]string // each host in the scope, with the labels that it had in the period
 	grants map[string]bool                            // for each grant or session of the period, whether it is in the scope
@@ -26,7 +26,12 @@ type scope struct {
 }
 
 // String describes the hosts as the user chose them.
-func (s *scope) String() string { return s.wanted.Describe() }
+func (s *scope) String() string {
+	if len(s.wanted.Labels) > 0 {
+		return "hosts with " + cli.Labels(s.wanted.Labels)
+	}
+	return s.wanted.Describe()
+}
 
 // findHosts finds the hosts that matched the flags at any time from first to last. It refuses flags that match nothing,
 // because a typo would otherwise look like proof that nothing happened.
@@ -42,8 +47,8 @@ func (s *scope) findHosts(fleet *summary.Follower, first, last statement.Time) e
 	}
 
 	for _, name := range s.wanted.Names {
-		if !fleet.Knows(name) {
-			return cli.Missing("pim-ssh host list", "no host named %s was ever enrolled", name)
+		if !s.hasHost(name) {
+			return cli.Missing("pim-ssh host list", "no host named %s was enrolled in this period", name)
 		}
 	}
 	if len(s.hosts) == 0 {

@@ -20,7 +20,7 @@ func TestAReportOnSomeHostsCountsOnlyThose(t *testing.T) {
 	_, page := q.reportFor(flags{quarter: q.Name, labels: []string{"tier=db"}})
 	wantText(t, page, "covers only hosts with tier=db", "Verdict: <b>verified", "complete for 3 of 3 hosts.", `id="approved">3<`,
 		fmt.Sprintf(`id="sudo-runs">%d<`, 5+5+230), `id="emergencies">1<`, `id="sessions">1<`, "passed on 2 of 2 hosts",
-		`id="revisions">3<`, `id="cut-off">1<`, "!web1", "!web2", "!web3", "!<td>web-deploy")
+		`id="revisions">3<`, `id="cut-off">1<`, "None of these hosts reported a later", "!web1", "!web2", "!web3", "!<td>web-deploy")
 
 	p, page := q.reportFor(flags{quarter: q.Name, hosts: []string{"web2", "web3"}})
 	wantText(t, page, "covers only the hosts web2, web3", "Verdict: <b>incomplete", "complete for 1 of 2 hosts; web3 lacks 2 hours.",
@@ -93,4 +93,11 @@ func TestAScopeKeepsTheReasonsThatConcernIt(t *testing.T) {
 			t.Errorf("%+v: got %s", c, got.State)
 		}
 	}
+}
+
+func TestAPeriodWithoutEventsStillShowsItsOpenGrants(t *testing.T) {
+	q := eventfulQuarter{Quarter: logtest.NewQuarter(t, 1, 1, nil)} // its only grant lasts for the quarter's first hour
+	q.Write()
+	_, page := q.reportFor(flags{since: (q.Start + 1800).String(), until: (q.Start + 1860).String()})
+	wantText(t, page, `id="grants">0<`, "<br>Approved by p", "!</b>, by p")
 }

@@ -276,7 +276,7 @@ func TestEachFigureOfAYearEqualsTheTestsOwnList(t *testing.T) {
 
 	wantText(t, page, "past its deadline: xena@corp for dba, bob for root.", "!the policy expires")
 	want := map[string]int{"users": len(y.users), "after-remove": len(*afterRemove), "rounds": 5, "to-review": 17, "reviewed": 13,
-		"not-yet-due":    2,
+		"late": 1, "not-yet-due": 2,
 		"without-review": 4, "hosts": 2, "enforcing": 2, "observing": 0, "silent": 0, "removed": 0, "sessions": 0, "changes": 0,
 		"drills": 0, "cut-off": 0, "alerts": 0, "open-alerts": 0}
 	maps.Copy(want, y.figures)
