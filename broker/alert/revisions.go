@@ -17,11 +17,10 @@ import (
 // revisionIn returns the revision that an event adopts or announces. It returns nil for any other event, and for a
 // policy that does not parse, which brokers never accept.
 func revisionIn(ev event.Event) (next *policy.Document) {
-	switch e := ev.(type) {
-	case *event.PolicyAdopted:
-		next, _ = policy.Parse(e.Proof.Payload)
-	case *event.PolicyAnnounced:
-		next, _ = policy.Parse(e.Proof.Payload)
+	switch ev.(type) {
+	case *event.PolicyAdopted, *event.PolicyAnnounced:
+		proof, _ := event.ProofOf(ev)
+		next, _ = policy.Parse(proof.Payload)
 	}
 	return next
 }
