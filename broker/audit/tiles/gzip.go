@@ -60,8 +60,9 @@ func Inflate(data []byte, limit int) ([]byte, error) {
 	}
 
 	// The last gzip member ends with its uncompressed length. That number is untrusted, so it is only a hint for the
-	// buffer size.
-	hint := min(int64(binary.LittleEndian.Uint32(data[len(data)-4:])), int64(limit), 32*int64(len(data)))
+	// buffer size. The data's own length is a better hint for an unfinished bundle, which has many uncompressed members.
+	size := int64(len(data))
+	hint := min(max(int64(binary.LittleEndian.Uint32(data[size-4:])), size), int64(limit), 32*size)
 	out := bytes.NewBuffer(make([]byte, 0, hint+bytes.MinRead))
 	if _, err := out.ReadFrom(io.LimitReader(r, int64(limit)+1)); err != nil {
 		return nil, fmt.Errorf("the compressed data is damaged: %w", err)

@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"errors"
 	"io/fs"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -46,4 +47,20 @@ func FuzzInflate(f *testing.F) {
 			t.Errorf("read back as %q, %v", leaves, err)
 		}
 	})
+}
+
+// A broker reads its unfinished bundle at every start, and 255 policy revisions can take 50 MB.
+func TestInflateAllocatesAnUnfinishedBundleOnce(t *testing.T) {
+	var data []byte
+	for range 40 {
+		data = Compress(data, gzip.NoCompression, make([]byte, 200_000))
+	}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	plain, err := Inflate(data, MaxBundle)
+	runtime.ReadMemStats(&after)
+	if got := int(after.TotalAlloc - before.TotalAlloc); err != nil || got > len(plain)*5/4 {
+		t.Errorf("allocated %d bytes for a bundle of %d: %v", got, len(plain), err)
+	}
 }
