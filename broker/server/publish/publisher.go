@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -217,6 +218,8 @@ func (r *Publisher) load(deployment statement.Hash) error {
 
 	if err == nil {
 		err = tiles.CheckEnd(r.files(), r.head)
+		// A bundle of policy revisions can take 50 MB. Free it now, or the heap would first grow to twice that much.
+		runtime.GC()
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && r.newest.Load() == nil: // a new broker
