@@ -327,7 +327,7 @@ func (s *State) loadRequest(r *Request) {
 func (s *State) adoptPolicy(e *event.PolicyAdopted, next policy.Chain) {
 	if next.Ref().Revision == 0 {
 		var err error
-		if next, err = extendChain(s.chain, e.Proof); err != nil {
+		if next, err = extendChain(s.chain, e.Proof, policy.Chain.Adopt); err != nil {
 			return // unreachable, because Decide has already verified the revision
 		}
 	}

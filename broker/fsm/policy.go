@@ -21,7 +21,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
 
-	next, err := advanceChain(t.chain, p)
+	next, err := extendChain(t.chain, p, policy.Chain.Advance)
 	if errors.Is(err, policy.ErrKnown) {
 		return t.state.adoptionOutcome(hash), nil
 	}
@@ -32,7 +32,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 			}
 			return t.announce(announced, p)
 		}
-		next, err = extendChain(t.chain, p) // revisions that the deployment started with need no delay
+		next, err = t.chain.Adopt(p) // revisions that the deployment started with need no delay
 	}
 
 	var fork *policy.Fork
@@ -76,20 +76,12 @@ func (t *transition) adoptRevision(next policy.Chain, adopted *event.PolicyAdopt
 	t.recheck(t, adopted.Proof.Hash())
 }
 
-// advanceChain appends a newly submitted revision to a chain.
-func advanceChain(c policy.Chain, p statement.Proof) (policy.Chain, error) {
+// extendChain appends a revision to a chain with the given step, or starts an empty chain with it.
+func extendChain(c policy.Chain, p statement.Proof, step policy.Step) (policy.Chain, error) {
 	if c.Ref().Revision == 0 {
 		return policy.Genesis(p)
 	}
-	return c.Advance(p)
-}
-
-// extendChain appends a revision that has already taken effect, so it ignores any delay.
-func extendChain(c policy.Chain, p statement.Proof) (policy.Chain, error) {
-	if c.Ref().Revision == 0 {
-		return policy.Genesis(p)
-	}
-	return c.Adopt(p)
+	return step(c, p)
 }
 
 func policyRefusal(err error) error {
