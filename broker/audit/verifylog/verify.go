@@ -189,8 +189,11 @@ func (run *verification) takeAll(r AuditLog) (tree *tiles.Tree, err error) {
 		tree, err = readInSteps(r, step, func(_ uint64, leaf []byte) {
 			// Copy the leaf, which would otherwise keep its whole bundle in memory while the next is read.
 			waiting = append(waiting, bytes.Clone(leaf))
+
+			// Decode only small signed events now. The replay rarely needs to decode an unsigned event, and a large one
+			// is a policy, which would only take up memory while it waits.
 			var e event.Event
-			if bytes.Contains(leaf, []byte(`"proof":{`)) { // the replay usually need not decode any other event
+			if len(leaf) < 2*statement.MaxPayload && bytes.Contains(leaf, []byte(`"proof":{`)) {
 				e, _ = event.Decode(leaf) // the replay reports any error when it reaches this event
 			}
 			yield(e) // always true, because the loop below never ends early
