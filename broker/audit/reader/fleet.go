@@ -1,7 +1,6 @@
 package reader
 
 import (
-	"cmp"
 	"errors"
 
 	"pim-ssh/broker/event"
@@ -10,9 +9,12 @@ import (
 )
 
 // Fleet returns when each host was enrolled and each revision was adopted. Call it after EachVerified. It is empty if
-// those events are in an archive that is not available.
+// the log could not be opened, or those events are in an archive that is not available.
 func (s *Selection) Fleet() *summary.Follower {
-	return cmp.Or(s.members.all, summary.NewFollower(s.chain))
+	if s.members == nil || s.members.all == nil {
+		return summary.NewFollower(s.chain)
+	}
+	return s.members.all
 }
 
 // ReadFleet is Fleet for a caller that needs the hosts before it calls EachVerified.
