@@ -271,7 +271,7 @@ func (r *lostCluster) givenBack(t *testing.T) {
 			t.Errorf("the record has %q %d times, want %d\n%s", words, got, want, record)
 		}
 	}
-	if alerts := r.pim(t, "frank", "alerts", "--all").Out; !strings.Contains(alerts, "e-2@db1") ||
+	if alerts := r.pim(t, "frank", "alerts", "--all", "--json").Out; !strings.Contains(alerts, "e-2@db1") ||
 		strings.Contains(alerts, "reports_missing") || strings.Contains(alerts, "record_contradicted") {
 		t.Errorf("the alerts are\n%s", alerts)
 	}
