@@ -89,13 +89,13 @@ type Access struct {
 
 	Events []uint64 `json:"events"` // indexes of the audit log events that this was built from
 
-	requested uint64         // the policy revision under which the request was signed
-	firstUsed statement.Time // first session or command, by the host's clock; zero if there was none
-	lastUsed  statement.Time // last activity, by the host's clock; may be after a revocation
-	lastStart statement.Time // last start of a session or command, by the host's clock
-	recorded  recorded
-	changes   []string
-	entered   statement.Hash // the hash of the request, or of the host's HostEntered report
+	requested    uint64         // the policy revision under which the request was signed
+	firstUsed    statement.Time // first session or command, by the host's clock; zero if there was none
+	lastUsed     statement.Time // last activity, by the host's clock; may be after a revocation
+	lastStart    statement.Time // last start of a session or command, by the host's clock
+	recorded     recorded
+	changes      []string
+	firstMessage statement.Hash // the hash of the request, or of the host's HostEntered report
 
 	filedAt  statement.Time      // when the first event was logged
 	closedAs broker.RequestState // set if the request was denied or withdrawn, or has expired
@@ -256,16 +256,16 @@ func NewAccesses(q Question) *Accesses { return &Accesses{q: q, byID: map[string
 func (s *Accesses) Add(ev event.Event, row Event) {
 	id := cmp.Or(string(row.Request), row.Entry)
 	begins := row.BeginsThread()
-	entered := statement.Hash{}
+	firstMessage := statement.Hash{}
 	// This message starts a request or a break-glass session, unless we have already seen the very same message.
 	if proof, _ := event.ProofOf(ev); begins {
-		entered = proof.Hash()
-		begins = s.byID[id] == nil || s.byID[id].entered != entered
+		firstMessage = proof.Hash()
+		begins = s.byID[id] == nil || s.byID[id].firstMessage != firstMessage
 	}
 
 	if begins && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
 		s.byID[id] = &Access{ID: id, Person: row.Person, Custodians: row.Custodians, SignIn: row.SignIn, Role: row.Role,
-			Hosts: row.Hosts, Labels: row.Labels, Reason: row.Why, Ticket: row.Ticket, Command: row.Command, entered: entered,
+			Hosts: row.Hosts, Labels: row.Labels, Reason: row.Why, Ticket: row.Ticket, Command: row.Command, firstMessage: firstMessage,
 			requested: row.requested, filedAt: row.At}
 		s.all = append(s.all, s.byID[id])
 	} else if begins {

@@ -31,7 +31,7 @@ type page struct {
 	Roles                []*roleCounts // roles that give root come first, then the most used
 	Uses                 []*use
 	Unreviewed           int // number of emergency grants and sessions without a review
-	WithMFA, UnprovenMFA int // grants whose request had MFA, and those of them that only brokers checked
+	WithMFA, UnprovenMFA int // grants whose request had MFA, and those of them for which no signature proves it
 	Changes              []*change
 	Leavers              []*leaver
 	CutOff               []string
