@@ -140,7 +140,7 @@ func Open(c Config) (*Ledger, error) {
 	l.chain = saved.Chain
 	l.epoch = saved.Epoch
 	l.checkpoint = l.loadCheckpoint(saved.Chain)
-	l.newestTime = saved.NewestTime
+	l.loadNewestTime(saved)
 	// Save the boottime of the last contact, so that its age does not depend on the wall clock after a restart.
 	l.saveBoottime(contactFile, l.contact.Wall, l.contact.Boot)
 	l.tombstones = saved.Tombstones

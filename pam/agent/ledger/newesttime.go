@@ -77,6 +77,16 @@ func (l *Ledger) saveBoottime(file string, t statement.Time, boot time.Duration)
 	}
 }
 
+// loadNewestTime restores l.newestTime. A damaged file is replaced by the lower bound on the real time, so that a clock
+// that was set back is still detected.
+func (l *Ledger) loadNewestTime(saved storage.Contents) {
+	l.newestTime = saved.NewestTime
+	if saved.NewestTime == 0 && !saved.NewestTimeRemoved {
+		l.newestTime = saved.CertainTime
+		l.saveNewestTime(l.newestTime)
+	}
+}
+
 // raiseNewestTime advances l.newestTime, the latest time that this host has seen. It considers the wall clock and the
 // timestamps in verified grants.
 func (l *Ledger) raiseNewestTime() {

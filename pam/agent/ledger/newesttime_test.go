@@ -104,3 +104,17 @@ func TestARestartWithTheClockSetBackKeepsWhatHasExpired(t *testing.T) {
 		t.Error("a request whose tombstone was deleted can open again")
 	}
 }
+
+func TestClockSetBackIsDetectedAfterTheNewestTimeWasDamaged(t *testing.T) {
+	h := newAgingHost(t)
+	before := h.clock.Now()
+	h.must(h.agentDir.PutTime(storage.CertainTimeFile, before))
+	h.must(h.agentDir.Put([]byte("damaged"), storage.NewestTimeFile))
+	h.m.Clock.Set(-time.Hour, 0)
+	for _, when := range []string{"one restart", "two restarts"} {
+		h.restart()
+		if got := h.Snapshot().NewestTime; got != before {
+			t.Errorf("after %s, the newest time is %s, want %s", when, got, before)
+		}
+	}
+}
