@@ -61,10 +61,16 @@ func (s Server) run(ctx context.Context, args ...string) ([]byte, error) {
 	if _, err := ReadConfig(s.ConfigFile()); errors.Is(err, system.ErrNotRegular) {
 		return nil, err // sshd would block while reading the special file
 	}
-	if err := os.MkdirAll(s.SSH.PrivsepDir, 0o755); err != nil {
-		return nil, err
+	// If the service restarts meanwhile, systemd removes the directory before sshd looks for it.
+	for attempt := 1; ; attempt++ {
+		if err := os.MkdirAll(s.SSH.PrivsepDir, 0o755); err != nil {
+			return nil, err
+		}
+		out, err := system.Run(ctx, nil, "sshd", append(args, s.Args...)...)
+		if err == nil || attempt == 3 || !strings.Contains(err.Error(), "Missing privilege separation directory") {
+			return out, err
+		}
 	}
-	return system.Run(ctx, nil, "sshd", append(args, s.Args...)...)
 }
 
 // Settings is the parsed output of `sshd -T`. It maps each keyword to its values, one per line of output. Keywords are

@@ -1,0 +1,48 @@
+//go:build root
+
+package sshd
+
+import (
+	"errors"
+	"os"
+	"runtime"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system"
+)
+
+// restartingSSHD runs the real sshd. The first time, it removes sshd's directory before, as `systemctl restart ssh` does.
+const restartingSSHD = `#!/bin/sh
+if mkdir /run/restarted 2>/dev/null; then rmdir /run/sshd; fi
+exec /run/real-sshd "$@"
+`
+
+func TestSettingsAreReadWhileSSHDRestarts(t *testing.T) {
+	runtime.LockOSThread() // never unlocked, so the thread and its mounts end with the test
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount("run", "/run", "tmpfs", 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	s := Server{SSH: configfiles.Debian().SSH, Args: []string{"-f", "/dev/null", "-h", "/run/key"}}
+	_, err := system.Run(t.Context(), nil, "ssh-keygen", "-q", "-N", "", "-t", "ed25519", "-f", "/run/key")
+	if err := errors.Join(err, os.WriteFile("/run/real-sshd", nil, 0o755), os.WriteFile("/run/wrapper", []byte(restartingSSHD), 0o755),
+		unix.Mount(s.SSH.Program, "/run/real-sshd", "", unix.MS_BIND, ""),
+		unix.Mount("/run/wrapper", s.SSH.Program, "", unix.MS_BIND, "")); err != nil {
+		t.Fatal(err)
+	}
+
+	if got, err := s.Settings(t.Context(), "root", Local()); err != nil || got.Get("Port") != "22" {
+		t.Errorf("the port is %q: %v", got.Get("Port"), err)
+	}
+	if _, err := os.Stat("/run/restarted"); err != nil {
+		t.Errorf("the directory was never removed: %v", err)
+	}
+}
