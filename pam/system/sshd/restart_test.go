@@ -5,28 +5,24 @@ package sshd
 import (
 	"errors"
 	"os"
-	"runtime"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/hosttest/mounttest"
 	"pim-ssh/pam/system"
 )
 
-// restartingSSHD runs the real sshd. The first time, it removes sshd's directory before, as `systemctl restart ssh` does.
+// restartingSSHD runs the real sshd. The first time, it removes /run/sshd beforehand, as `systemctl restart ssh` does.
 const restartingSSHD = `#!/bin/sh
 if mkdir /run/restarted 2>/dev/null; then rmdir /run/sshd; fi
 exec /run/real-sshd "$@"
 `
 
 func TestSettingsAreReadWhileSSHDRestarts(t *testing.T) {
-	runtime.LockOSThread() // never unlocked, so the thread and its mounts end with the test
-	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		t.Fatal(err)
+	if !mounttest.InNamespace(t) {
+		return
 	}
 	if err := unix.Mount("run", "/run", "tmpfs", 0, ""); err != nil {
 		t.Fatal(err)
