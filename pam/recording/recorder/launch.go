@@ -73,8 +73,8 @@ func Run() (code int, isValid bool) {
 }
 
 // reserveThreads starts all the threads that the recorder may need, and the Go runtime keeps them for reuse. The
-// runtime crashes if it cannot start a thread, for example on a host that has run out of pids. This makes sure that
-// such a crash happens at startup, and never in the middle of a session.
+// runtime crashes if it cannot start a thread, for example on a host that has run out of pids. This moves such a
+// crash from the middle of a session to startup.
 //
 // If recording is optional, the recorder must not use up the pids that the session itself needs. To check that enough
 // are left, reserveThreads then starts a few extra threads and lets them exit.
@@ -88,7 +88,10 @@ func reserveThreads(required bool) {
 		waiting    = 10
 		forSession = 8
 	)
-	runtime.GOMAXPROCS(processors)
+	// With idle processors, the runtime asks for spare threads, and creates them in the background, possibly after the
+	// command has started. With one processor, nothing runs until the thread that was asked for exists.
+	runtime.GOMAXPROCS(1)
+	defer runtime.GOMAXPROCS(processors)
 	count := processors + waiting
 	if !required {
 		count += forSession
