@@ -110,6 +110,11 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 	may func(wire.Question, *system.Peer) error) (verdict, error) {
 	p, err := conn.peer(ctx)
 	if err != nil && conn.isAbandoned() {
+		// At a logout, sshd sends Close and exits without waiting. The loop notices that exit, so nothing is lost.
+		q, _ := wire.ReadQuestion(conn)
+		if _, isClose := q.(*wire.Close); isClose {
+			return verdict{}, nil
+		}
 		return verdict{}, fmt.Errorf("%w: %w", errLate, err)
 	}
 	if err != nil {

@@ -3,9 +3,11 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -56,6 +58,33 @@ func TestFailedExchangeIsLoggedWithItsCause(t *testing.T) {
 	h.wantLogged("msg=refused", 0) // nothing is decided for a caller that has gone
 	if err := h.mayAskPrincipals(&wire.Principals{}, &system.Peer{}); err != nil {
 		t.Errorf("root cannot diagnose a certificate: %v", err)
+	}
+}
+
+func TestCallerThatHasExitedIsLoggedUnlessItClosedASession(t *testing.T) {
+	const send = "import socket, sys; s = socket.socket(socket.AF_UNIX); s.connect(sys.argv[1]); s.sendall(sys.stdin.buffer.read())"
+	h := newManualHost(t, nil)
+	socket, err := Listen(filepath.Join(t.TempDir(), "s"), -1, 0o600)
+	h.must(err)
+	defer socket.Close()
+
+	for q, wantWarning := range map[wire.Question]bool{&wire.Close{}: false, sshdAccount("postgres"): true} {
+		var message bytes.Buffer
+		h.must(wire.WriteQuestion(&message, q))
+		caller := exec.Command("/usr/bin/python3", "-c", send, socket.Addr().String())
+		caller.Stdin = &message
+		h.must(caller.Run())
+
+		accepted, err := socket.AcceptUnix()
+		h.must(err)
+		conn, err := newConn(accepted)
+		h.must(err)
+		var log hosttest.Journal
+		h.handler(t.Context(), &Listener{log: log.Logger()}, h.mayAskPAM)(conn)
+		h.must(conn.Close())
+		if got := log.String(); (got != "") != wantWarning {
+			t.Errorf("%T: the log has %q", q, got)
+		}
 	}
 }
 
