@@ -15,6 +15,8 @@ import (
 func TestWhoWasRootAndWhatDidTheyDo(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
+	s.awaitFirstScan(t, "db1")
+	s.awaitFirstScan(t, "web1")
 	id := s.grant(t, "alice", "root@db1,web1", "10m", "bob", "carol")
 	s.awaitSuccess(t, "web1", "alice", "sudo -n true")
 	s.awaitSuccess(t, "db1", "root", "test -e /run/pim-ssh/sudoers.d/"+id) // and no run, which would be counted

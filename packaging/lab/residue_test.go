@@ -74,13 +74,20 @@ var leftBehindChanges = []struct {
 			"2>&1 </dev/null &", "sleep 7953, uid 0, in /mine"},
 }
 
+// awaitFirstScan waits until a host in enforce mode has scanned its privileged files. If a grant ends before that, the
+// host reports that it could not check for changes left behind.
+func (s fullLab) awaitFirstScan(t *testing.T, host string) {
+	t.Helper()
+	wait.Within(t, "the first scan of "+host, time.Minute, func() bool {
+		return s.Exec(t, host, "grep", "-q", `"enforcing":true`, "/var/lib/pim-ssh/host/surface/last").Code == 0
+	})
+}
+
 // changesLeftBehind checks the reports of changes left behind. A grant that changed nothing must cause no report. After
 // a grant that made all changes in leftBehindChanges, each must be reported with that grant.
 func (s fullLab) changesLeftBehind(t *testing.T) {
 	// Wait for a scan before the grant, because changes made between the last scan and the grant would be reported too.
-	wait.Within(t, "a check since it enforces", time.Minute, func() bool {
-		return s.Exec(t, "db1", "grep", "-q", `"enforcing":true`, "/var/lib/pim-ssh/host/surface/last").Code == 0
-	})
+	s.awaitFirstScan(t, "db1")
 	s.installTool(t, "1")
 	s.root(t, "db1", "touch /etc/cron.deny /etc/at.deny; pim-hostd enforce; useradd -m reports; systemctl restart pim-hostd")
 	wait.Within(t, "a check that has seen all that", time.Minute, func() bool {
