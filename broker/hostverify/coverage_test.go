@@ -319,6 +319,25 @@ func TestAnApprovalThatOnceWasValidIsNoForgery(t *testing.T) {
 	}
 }
 
+func TestLoggedGrantMustGiveItsGroupsToTheRightAccount(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		role := doc.Roles["db-admin"]
+		role.Groups = []policy.UnixGroup{"adm"}
+		doc.Roles["db-admin"] = role
+	})
+	request := d.SignRequest("alice", "db-admin", "db1", 3600, brokertest.Key(t), nil)
+	dossier := broker.Dossier{Request: request, Decisions: []statement.Proof{d.Approve("bob", request, nil)}}
+	g := must(hostverify.ProveGrant(hostverify.Trust{Chain: d.Chain}, dossier))
+	logged := must(broker.Prove(d.Chain, dossier))
+	if _, err := g.AsOpened(logged); err != nil {
+		t.Fatal(err)
+	}
+	logged.Account = "erin"
+	if _, err := g.AsOpened(logged); err == nil {
+		t.Error("a grant that gives alice's groups to erin was accepted")
+	}
+}
+
 func TestWhichHostsAGrantIsMeantFor(t *testing.T) {
 	web := map[string]string{"tier": "web"}
 	db1 := []statement.HostName{"db1"}

@@ -155,6 +155,7 @@ func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 func givesSame(a, b broker.Grant) bool {
 	isSameRule := func(x, y policy.SudoRule) bool { return x.As == y.As && slices.Equal(x.Commands, y.Commands) }
 	return slices.Equal(a.Logins(), b.Logins()) && slices.EqualFunc(a.Sudo, b.Sudo, isSameRule) && slices.Equal(a.Groups, b.Groups) &&
+		(len(a.Groups) == 0 || a.Account == b.Account) &&
 		slices.Equal(a.Permit, b.Permit) && a.Record == b.Record && a.Extends == b.Extends && a.Alarm == b.Alarm && a.Command == b.Command &&
 		a.Reach.Any == b.Reach.Any && slices.Equal(a.Reach.Names, b.Reach.Names) && maps.Equal(a.Reach.Labels, b.Reach.Labels)
 }

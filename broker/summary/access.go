@@ -108,6 +108,7 @@ type Access struct {
 	lateHosts               []statement.HostName
 
 	givesRoot bool                // the holder could become root, and so any other account
+	inGroups  statement.Account   // the holder's own account, if the grant adds it to Unix groups
 	usedAs    []statement.Account // the accounts in the hosts' reports of sessions and commands
 
 	refused map[statement.HostName]statement.Time // when each agent last refused sudo; see addRefusal
@@ -127,10 +128,11 @@ func (a *Access) People() []statement.Person {
 	return Event{Person: a.Person, Custodians: a.Custodians}.About()
 }
 
-// HasAccount reports whether a grant names an account, or was used as that account. Like sudo, it ignores case.
+// HasAccount reports whether a grant names an account, adds it to Unix groups, or was used as that account. Like sudo,
+// it ignores case.
 func (a *Access) HasAccount(account statement.Account) bool {
 	isSame := func(other statement.Account) bool { return other.Folded() == account.Folded() }
-	return slices.ContainsFunc(slices.Concat(a.Accounts, a.SudoAs, a.usedAs), isSame)
+	return isSame(a.inGroups) || slices.ContainsFunc(slices.Concat(a.Accounts, a.SudoAs, a.usedAs), isSame)
 }
 
 // ReachesEveryAccount reports whether the access gave full root, as every break-glass or console session does.
@@ -332,6 +334,10 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 func (a *Access) setRights(g broker.Grant) {
 	a.Accounts = g.Logins()
 	a.givesRoot = givesRoot(g)
+	a.inGroups = ""
+	if len(g.Groups) > 0 {
+		a.inGroups = g.Account
+	}
 	a.SudoAs = nil
 	for _, rule := range g.Sudo {
 		a.SudoAs = lists.AppendNew(a.SudoAs, rule.As)

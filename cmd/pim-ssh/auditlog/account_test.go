@@ -29,11 +29,14 @@ func TestAFilterByAccountKeepsWhatAGrantAllowedOrDid(t *testing.T) {
 		"the account in other case":  {rights: broker.Grant{Accounts: []statement.Account{"Postgres"}}, want: 1},
 		"a use that it did not name": {rights: asRoot("/usr/bin/id"), usedAs: "postgres", want: 1},
 		"one command as root":        {rights: asRoot("/usr/bin/id"), usedAs: "root"},
-		"the group adm":              {rights: broker.Grant{Groups: []policy.UnixGroup{"adm"}}},
+		"the group adm":              {rights: broker.Grant{Account: "alice", Groups: []policy.UnixGroup{"adm"}}},
+		"the group adm for postgres": {rights: broker.Grant{Account: "postgres", Groups: []policy.UnixGroup{"adm"}}, want: 1},
+		"sudo from postgres":         {rights: broker.Grant{Account: "postgres", Sudo: asRoot("/usr/bin/id").Sudo}},
 	} {
 		d := brokertest.New(t, nil)
 		log := d.NewLog(brokertest.Now())
 		g := log.AddRequest("alice", "root", "db1", "", "work")
+		g.Account = c.rights.Account
 		g.Accounts = c.rights.Accounts
 		g.Sudo = c.rights.Sudo
 		g.Groups = c.rights.Groups

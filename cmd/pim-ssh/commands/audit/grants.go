@@ -85,7 +85,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 	auditlog.AddRequireCompleteFlag(cmd, &requireComplete)
 	last.Add(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "also list requests that were denied or withdrawn, have expired or are pending")
-	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; full root, "+
+	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login, sudo or Unix groups; full root, "+
 		"break-glass and console sessions are always listed")
 	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: csv or json if --out "+
 		"has that extension, otherwise text)")
