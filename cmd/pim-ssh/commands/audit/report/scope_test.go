@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,6 +14,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// hostsIn returns the host names in a page. It matches whole words, because a hash or an ID can contain "db2" by chance.
+func hostsIn(page string) string {
+	return strings.Join(regexp.MustCompile(`\b(db|web)\d\b`).FindAllString(page, -1), " ")
+}
+
 func TestAReportOnSomeHostsCountsOnlyThose(t *testing.T) {
 	q := newEventfulQuarter(t, 6, 6) // one grant for each host, in the order db1, web1, db2, web2, db3, web3
 	q.Write()
@@ -20,11 +26,13 @@ func TestAReportOnSomeHostsCountsOnlyThose(t *testing.T) {
 	_, page := q.reportFor(flags{quarter: q.Name, labels: []string{"tier=db"}})
 	wantText(t, page, "covers only hosts with tier=db", "Verdict: <b>verified", "complete for 3 of 3 hosts.", `id="approved">3<`,
 		fmt.Sprintf(`id="sudo-runs">%d<`, 5+5+230), `id="emergencies">1<`, `id="sessions">1<`, "passed on 2 of 2 hosts",
-		`id="revisions">3<`, `id="cut-off">1<`, "None of these hosts reported a later", "!web1", "!web2", "!web3", "!<td>web-deploy")
+		`id="revisions">3<`, `id="cut-off">1<`, "None of these hosts reported a later", "!<td>web-deploy")
+	wantText(t, hostsIn(page), "db1", "!web1", "!web2", "!web3")
 
 	p, page := q.reportFor(flags{quarter: q.Name, hosts: []string{"web2", "web3"}})
 	wantText(t, page, "covers only the hosts web2, web3", "Verdict: <b>incomplete", "complete for 1 of 2 hosts; web3 lacks 2 hours.",
-		`id="grants">2<`, `id="sudo-runs">10<`, `id="emergencies">0<`, `id="sessions">0<`, `id="changes">0<`, "!db1", "!db2", "!web1")
+		`id="grants">2<`, `id="sudo-runs">10<`, `id="emergencies">0<`, `id="sessions">0<`, `id="changes">0<`)
+	wantText(t, hostsIn(page), "web2", "!db1", "!db2", "!web1")
 	if grants := p.result("").Grants; len(grants) != 2 {
 		t.Errorf("the JSON lists the grants %v, want two", grants)
 	}
