@@ -72,7 +72,7 @@ type History struct {
 	Err     error           // why the log failed verification; nil if it did not
 	Verdict verdict.Verdict // the verdict on the log itself
 
-	restores []event.Header
+	restores []*event.EpochBegun
 }
 
 // Row is one line in a History, normally for one event. An event with a batch of host reports gives one Row for each
@@ -131,7 +131,7 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 // eventLog holds a log's events about the requests or sessions that match an id.
 type eventLog struct {
 	events   []loggedEvent
-	restores []event.Header
+	restores []*event.EpochBegun
 	from     uint64 // the index of the first event that was read
 	failedAt uint64
 	err      error // why the log failed verification
@@ -188,7 +188,7 @@ func (l *Logs) replayLog(r Log, from *carryover.Snapshot, id string) (eventLog, 
 	log.failedAt, log.err = l.replay(r, from, func(e verifylog.Event) {
 		isEmpty = false
 		if begun, isRestore := e.Event.(*event.EpochBegun); isRestore {
-			log.restores = append(log.restores, begun.Header)
+			log.restores = append(log.restores, begun)
 		}
 		log.addIfAbout(id, f, e)
 	})
@@ -301,13 +301,13 @@ func checkUnused(h History) verdict.Verdict {
 
 // checkRestores handles a request that has no grant in the log. It returns an incomplete verdict if a restore from
 // backup may have lost the grant. That is possible if the request was still pending in the backup, or if the request is
-// known only from host reports after the restore. A restore ends all pending requests, so those have events on both
-// sides of it.
+// known only from host reports after the restore. A restore ends all pending requests, so those have events both in
+// the backup and after it.
 func checkRestores(h History) verdict.Verdict {
 	first := h.Rows[0]
 	last := h.Rows[len(h.Rows)-1]
 	for _, restore := range slices.Backward(h.restores) {
-		if restore.Index < last.Index && (restore.Index > first.Index || first.Kind == "HostReported") {
+		if firstAfterBackup(restore) <= last.Index && (restore.Index > first.Index || first.Kind == "HostReported") {
 			return verdict.Of(restoreGap(0, restore.At))
 		}
 	}

@@ -31,7 +31,7 @@ func (g *gathering) verifyUngranted(trust hostverify.Trust, a *summary.Access) (
 		}
 	}
 	restores, err := s.restoresFrom(a.Events[0])
-	if len(restores) > 0 && restores[0].Index < a.Events[len(a.Events)-1] {
+	if len(restores) > 0 && firstAfterBackup(restores[0]) <= a.Events[len(a.Events)-1] {
 		doubts = append(doubts, restoreGap(s.lastKeptBy(restores[0]), restores[0].At))
 	}
 	return verdict.Of(doubts...), err

@@ -224,3 +224,33 @@ func TestAForgedSSOTokenProvesNoMFA(t *testing.T) {
 		}
 	}
 }
+
+// A restore first logs newer policy revisions again, and one of those can end a request before the restore's own event.
+func TestARequestThatARestoresPolicyRevisionEndedIsNotVerified(t *testing.T) {
+	for _, isPendingInBackup := range []bool{true, false} {
+		s := newScriptedScenario(t)
+		id := s.open("alice", "db1").Stem.Request()
+		s.Events = s.Events[:len(s.Events)-1] // the log lacks the grant
+		s.Add(&event.RequestExpired{Request: id})
+
+		body := statement.Restore{Head: s.head(statement.KindRestore, "dave"), Epoch: 1, Why: "fire"}
+		body.Size = uint64(len(s.Events))
+		body.Root = statement.HashOf(nil)
+		body.Backup = statement.BackupEnd{Events: body.Size}
+		want := ""
+		if isPendingInBackup {
+			body.Backup.Events--
+			want = string(Restored)
+		}
+		restore := &event.EpochBegun{Epoch: 1, Rules: event.Rules, Person: "dave", Proof: s.Sign(body, "dave")}
+		s.Add(restore)
+
+		row := must(auditorOf(t, s).answer(Selection{Ungranted: true})).Grants[0]
+		history := History{restores: []*event.EpochBegun{restore}, Rows: make([]Row, 2)}
+		history.Rows[0].Index = row.Events[0]
+		history.Rows[1].Index = row.Events[len(row.Events)-1]
+		if listed, shown := reasonsOf(row.Verdict), reasonsOf(checkRestores(history)); listed != want || shown != want {
+			t.Errorf("pending in the backup: %t; the list says %q and the history %q, want %q", isPendingInBackup, listed, shown, want)
+		}
+	}
+}
