@@ -489,6 +489,13 @@ func (c *company) restoreFrom(arguments string, lostSince time.Time) {
 		if h.pool == nil && h.installed.After(c.backedUpAt) {
 			c.markReached("a restore forgets a host")
 			h.stop()
+			isInBackup := func(old *companyHost) bool {
+				return old.name == name && old.installed.Before(c.backedUpAt) && old.removed.After(c.backedUpAt)
+			}
+			if slices.ContainsFunc(c.history.machines, isInBackup) { // the host's log gives this advice
+				c.markReached("a restore brings back a replaced host")
+				c.operate("host remove %s --why replaced", name)
+			}
 			c.addHost(name, h.tier)
 			h.removed = c.now()
 		}
