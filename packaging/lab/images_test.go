@@ -98,7 +98,8 @@ func (s *imageHost) enforce(t *testing.T) string {
 		}
 	}
 	s.run(t, "systemctl enable --now pim-hostd.socket pim-hostd.service")
-	const files = `find /etc ! -type d ! -name '*-' -exec sh -c 'cksum "$@" 2>/dev/null' - {} + || true`
+	// /etc/mtab lists the mounts, which change when logind unmounts /run/user/UID.
+	const files = `find /etc ! -type d ! -name '*-' ! -name mtab -exec sh -c 'cksum "$@" 2>/dev/null' - {} + || true`
 	before := strings.Split(s.run(t, files), "\n")
 	said := s.run(t, "umask 027; pim-hostd enforce")
 	var changed []string
