@@ -363,6 +363,9 @@ func (c *company) retire(h *companyHost) {
 	h.stop()
 	h.removed = c.now()
 	delete(c.hosts, h.name)
+	if other := c.otherKind(); other == "reboot" || other == "broker" { // the host's broker may have just stopped
+		c.history.losses = append(c.history.losses, loss{period{h.removed, h.removed}, h})
+	}
 }
 
 func (c *company) reinstall() {
