@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -78,6 +79,11 @@ func (c *company) cloneHost() {
 		clone.Clock.Pass(20 * time.Minute)
 	}
 	c.addMachine(clone)
+	// The new enrolment shows a gap for the reports that the old one had not sent.
+	if unsent, _ := filepath.Glob(clone.Dir + "/host/unsent-*"); len(unsent) > 0 {
+		c.markReached("a clone has unsent reports")
+		c.history.losses = append(c.history.losses, loss{period{clone.installed, c.now()}, clone})
+	}
 	c.checkAdmitted(pc, a)
 	if clone.admits(a.certificate) == nil {
 		c.fail("a clone keeps the grants of its original", a.id)
