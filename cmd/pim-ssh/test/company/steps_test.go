@@ -359,12 +359,19 @@ func (c *company) retire(h *companyHost) {
 		c.handOverTo(c.successor)
 		c.awaitReports(h)
 	}
+	since := timestamp(c.now().Add(-rounding))
 	c.operate(command, h.name)
 	h.stop()
 	h.removed = c.now()
 	delete(c.hosts, h.name)
-	if other := c.otherKind(); other == "reboot" || other == "broker" { // the host's broker may have just stopped
-		c.history.losses = append(c.history.losses, loss{period{h.removed, h.removed}, h})
+
+	// A host whose broker has just stopped is silent at its removal, so its last reports may be missing.
+	if other := c.otherKind(); other == "reboot" || other == "broker" {
+		removal := c.as("frank").do("audit list --json --host %s --since %s", h.name, since)
+		if strings.Contains(removal.stdout, `"silent":true`) {
+			c.markReached("a host is silent at its removal")
+			c.history.losses = append(c.history.losses, loss{period{h.removed, h.removed}, h})
+		}
 	}
 }
 
