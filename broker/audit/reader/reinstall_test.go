@@ -110,3 +110,18 @@ func TestSessionsOfTwoMachinesMayHaveOneID(t *testing.T) {
 		}
 	}
 }
+
+func TestGrantByLabelIsListedForAHostRemovedInTheSameSecond(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.passDays(1)
+	before := h.open("alice")
+	h.removeHost("db1")
+	after := h.open("alice")
+	h.end(before, "db1")
+	h.end(after, "db1")
+
+	got, err := h.answer(t, Selection{Question: summary.Question{Since: h.began, Host: "db1"}}, h.serveAll(t, h.Events))
+	if err != nil || len(got.Grants) != 1 || got.Grants[0].From != before.From {
+		t.Errorf("want only the grant that began before the removal, got %+v, %v", got.Grants, err)
+	}
+}
