@@ -9,11 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/storage"
 )
 
 // history is the test's own account of what happened, against which audit answers are checked. Nothing in it comes from
@@ -203,7 +206,8 @@ func (c *company) useConsole(h *companyHost) {
 	c.history.accesses = append(c.history.accesses, h.heldSession)
 }
 
-// awaitDailyReports waits until each online host has sent the daily report that became due at dueAt.
+// awaitDailyReports waits until each online host has sent the two daily reports that became due at dueAt: its readiness
+// and its standing privileges. Only the second is sent in order, and so proves that no earlier report is missing.
 func (c *company) awaitDailyReports(dueAt time.Time) {
 	c.await("a host sends no daily report", func() error {
 		for _, shown := range c.checkHostList() {
@@ -214,6 +218,14 @@ func (c *company) awaitDailyReports(dueAt time.Time) {
 		return nil
 	})
 	for _, h := range c.onlineHosts() {
+		wait.For(c.t, "the report of the standing privileges of "+h.name, func() bool {
+			var last struct {
+				At statement.Time `json:"at"`
+			}
+			saved, err := h.AgentDir().Read(storage.StandingPrivilegesFile)
+			return err == nil && json.Unmarshal(saved, &last) == nil && last.At.Std().After(dueAt.Add(-time.Minute)) &&
+				!h.reporter.HasWaiting()
+		})
 		h.reported = append(h.reported, period{dueAt, c.now()})
 	}
 }
@@ -252,7 +264,7 @@ func (h *history) restores() (lost []period) {
 func (h *companyHost) betweenReports(lost period) period {
 	gap := period{h.installed, h.removed}
 	for _, daily := range h.reported {
-		if daily.until.Add(time.Minute).Before(lost.since) { // a second daily report follows shortly, and may be lost
+		if daily.until.Before(lost.since) {
 			gap.since = daily.since
 		}
 		if daily.since.After(lost.until) {
