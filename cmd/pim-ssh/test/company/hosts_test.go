@@ -301,10 +301,13 @@ func (h *companyHost) admits(certificate string) error {
 }
 
 // awaitReports waits until a host has noticed the last clock jump and has sent all its reports. It checks with every
-// broker, because a broker shows the status from the host's previous connection for a few more real seconds.
+// broker, because a broker shows the status from the host's previous connection for a few more real seconds. A broker
+// whose clock is wrong is left out, because it refuses every call.
 func (c *company) awaitReports(h *companyHost) {
 	for _, b := range c.brokers {
-		c.awaitReportsAt(b, h)
+		if time.Duration(b.clock.Load()) == c.passed {
+			c.awaitReportsAt(b, h)
+		}
 	}
 }
 
