@@ -30,8 +30,9 @@ const (
 // missing. It has nothing to do with Unix accounts.
 type Coverage struct {
 	id          string
-	grant       *Grant // nil for a break-glass session
-	breakglass  string // the host's ID for the break-glass session
+	grant       *Grant   // nil for a break-glass session
+	breakglass  string   // the host's ID for the break-glass session
+	entered     *machine // the machine on which that session took place
 	from, until statement.Time
 	now         statement.Time
 
@@ -101,12 +102,14 @@ func (f *Fleet) Coverage(g Grant, now statement.Time, only statement.HostName) C
 func (f *Fleet) BreakglassCoverage(host statement.HostName, session string, now statement.Time) Coverage {
 	a := Coverage{id: session + "@" + string(host), breakglass: session, now: now}
 	for _, m := range f.machines[host] {
-		for _, i := range a.ownReports(m) {
-			switch r := &m.reports[i].body; r.What {
-			case statement.HostEntered:
+		for _, i := range m.index[topic{session: session}] {
+			switch r := &m.reports[i].body; {
+			case !a.isAbout(r):
+			case r.What == statement.HostEntered:
+				a.entered = m
 				a.from = r.At
 				a.until = 0
-			case statement.HostLeft:
+			case r.What == statement.HostLeft && m == a.entered:
 				a.until = r.At
 			}
 		}
@@ -167,6 +170,9 @@ func (f *Fleet) addHost(a *Coverage, name statement.HostName, isNamed, isByLabel
 func (a *Coverage) ownReports(m *machine) []int {
 	if a.grant != nil {
 		return m.index[topic{grant: a.id}]
+	}
+	if m != a.entered {
+		return nil
 	}
 	return lists.Keep(m.index[topic{session: a.breakglass}], func(i int) bool { return a.isAbout(&m.reports[i].body) })
 }

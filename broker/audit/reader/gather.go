@@ -75,6 +75,7 @@ type subject struct {
 	// or to 0.
 	last     map[statement.HostName]uint64
 	anchored map[statement.RecordingID]bool
+	machine  statement.Key // the identity that signed the start of a break-glass session
 }
 
 // begin starts collecting the events of some grants or sessions, and of the grants that extend them.
@@ -135,6 +136,11 @@ func (s *subject) add(index uint64, e event.Event) {
 	r := claimedReport(e)
 	if r.Host == "" {
 		return
+	}
+	if r.What == statement.HostEntered {
+		if signed, err := statement.Open(e.(*event.HostReported).Proof); err == nil {
+			s.machine = signed.Signers[0].Key
+		}
 	}
 	s.last[r.Host] = index
 	s.start = min(s.start, r.Created, e.Head().At)

@@ -118,8 +118,10 @@ func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *sub
 		}
 
 		unanchored++
-		session, err := b.sessionOf(ctx, r)
-		if err == nil && (g.Kind == summary.ByGrant || strings.HasPrefix(g.ID, session+"@")) {
+		session, signer, err := b.sessionOf(ctx, r)
+		// A reinstalled host uses the IDs of break-glass sessions again, so the machine must match too.
+		isOwn := strings.HasPrefix(g.ID, session+"@") && (signer == "" || signer == g.machine)
+		if err == nil && (g.Kind == summary.ByGrant || isOwn) {
 			listed = append(listed, accesscheck.Listed{ID: r.ID, Host: r.Host, Session: session, Began: r.Began})
 		}
 		return err
@@ -127,17 +129,19 @@ func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *sub
 	return listed, err
 }
 
-// sessionOf returns the session id in the header of a recording's first chunk, unverified.
-func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session string, err error) {
+// sessionOf returns the session id in the header of a recording's first chunk, unverified, and the key that signed
+// the chunk. The key is empty if the chunk is invalid, which package accesscheck later reports.
+func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session string, signer statement.Key, err error) {
 	_, err = b.client.Pieces(ctx, r, func(p recording.Piece) error {
-		h, _ := p.Claimed() // package accesscheck later reports a chunk with an invalid header
+		h, _ := p.Claimed()
 		session = h.Session
+		_, signer, _ = p.Verify()
 		return errEnough
 	})
 	if errors.Is(err, errEnough) {
 		err = nil
 	}
-	return session, err
+	return session, signer, err
 }
 
 // Stores returns the places on the brokers from which a recording's chunks can be read. The recording must belong to
