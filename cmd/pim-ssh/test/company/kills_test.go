@@ -112,7 +112,7 @@ var alreadyDone = map[string]*regexp.Regexp{
 	"pim-ssh revoke":          regexp.MustCompile(`was already revoked`),
 	"pim-ssh cancel":          regexp.MustCompile(`was already`),
 	"pim-ssh host remove":     regexp.MustCompile(`was removed`),
-	"pim-ssh cluster remove":  regexp.MustCompile(`is not a member`),
+	"pim-ssh cluster remove":  regexp.MustCompile(`is not a member|was removed at`),
 	"pim-ssh user remove":     regexp.MustCompile(`has no user`),
 	"pim-ssh policy approve":  regexp.MustCompile(`no revision is waiting for signatures|has all its signatures`),
 	"pim-ssh policy withdraw": regexp.MustCompile(`no revision is waiting for signatures`),
