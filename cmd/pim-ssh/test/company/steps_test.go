@@ -252,7 +252,8 @@ func (c *company) singleCommand() {
 	var short string
 	c.await("a command is not requested", func() error {
 		o := pc.try("run root@db1 --role root --why %q --no-wait -- %s", c.newName("INC-")+" is open", text)
-		if short = regexp.MustCompile(`r-[a-z2-7]+`).FindString(o.stderr); short == "" {
+		if short = regexp.MustCompile(`\br-[a-z2-7]+`).FindString(o.stderr); short == "" {
+			pc.learnOfNewBrokers(o) // try does not, because run exits with 125 for all of its own errors
 			return o.err()
 		}
 		return nil
