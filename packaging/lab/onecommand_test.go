@@ -74,6 +74,12 @@ func (s commandLab) begin(t testing.TB, line ...string) *labtest.Session {
 	return s.BeginLab(t, append([]string{"as", "alice", "--"}, line...)...)
 }
 
+// beginWithPID is like begin, and writes the command's pid to ~/run.pid.
+func (s commandLab) beginWithPID(t testing.TB, line ...string) *labtest.Session {
+	t.Helper()
+	return s.begin(t, append([]string{"sh", "-c", `echo $$ >~/run.pid; exec "$@"`, "sh"}, line...)...)
+}
+
 func (s commandLab) desk(t testing.TB, line string) labtest.Result {
 	t.Helper()
 	return s.As(t, "alice", "sh", "-c", line)
@@ -307,6 +313,17 @@ func (s commandLab) ctrlC(t *testing.T) {
 	run.Type(t, "\x03")
 	run.Wait(t, timeout).Want(t, 130)
 	s.wantNothingLeft(t)
+
+	// On a busy computer, ssh can exit on Ctrl-C before pim-ssh has seen the signal.
+	run = s.beginWithPID(t, runLine("quick", "postgres", "sleep 7804")...)
+	s.awaitRunning(t, "db1", "sleep 7804")
+	s.desk(t, `run=$(cat ~/run.pid); key=$(echo /run/user/$(id -u)/pim-ssh/run-g-*/key)
+		test -e "$key" && pkill -INT -P $run -x ssh || exit
+		while test -e "$key"; do :; done
+		kill -INT $run`).Want(t, 0)
+	run.Wait(t, timeout).Want(t, 130)
+	s.awaitGone(t, "sleep 7804")
+	s.wantNothingLeft(t)
 }
 
 func (s commandLab) resuming(t *testing.T) {
@@ -335,9 +352,7 @@ func (s commandLab) resuming(t *testing.T) {
 func (s commandLab) killedRun(t *testing.T) {
 	line := runLine("db-admin", "postgres", counted("killed")+"; sleep 7802")
 	kill := func() { s.desk(t, "kill -KILL $(cat ~/run.pid)").Want(t, 0) }
-	begin := func() *labtest.Session {
-		return s.begin(t, append([]string{"sh", "-c", `echo $$ >~/run.pid; exec "$@"`, "sh"}, line...)...)
-	}
+	begin := func() *labtest.Session { return s.beginWithPID(t, line...) }
 
 	begin().Expect(t, "pim-ssh approve", timeout)
 	kill()

@@ -313,6 +313,13 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 		return err
 	}
 	r.mayHaveRun = code == statement.ExitUnknown
+	if r.mayHaveRun {
+		// Ctrl-C also goes to ssh, which can exit before the signal has cancelled ctx.
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Second):
+		}
+	}
 	if code == 0 {
 		return nil
 	}
