@@ -17,6 +17,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -315,10 +316,7 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 	r.mayHaveRun = code == statement.ExitUnknown
 	if r.mayHaveRun {
 		// Ctrl-C also goes to ssh, which can exit before the signal has cancelled ctx.
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		backoff.Sleep(ctx, time.Second)
 	}
 	if code == 0 {
 		return nil
