@@ -314,15 +314,15 @@ func (s commandLab) ctrlC(t *testing.T) {
 	run.Wait(t, timeout).Want(t, 130)
 	s.wantNothingLeft(t)
 
-	// On a busy computer, ssh can exit on Ctrl-C before pim-ssh has seen the signal.
-	run = s.beginWithPID(t, runLine("quick", "postgres", "sleep 7804")...)
-	s.awaitRunning(t, "db1", "sleep 7804")
+	// ssh can exit on Ctrl-C before pim-ssh has seen the signal. pim-ssh removes the key once ssh has exited.
+	run = s.beginWithPID(t, runLine("quick", "postgres", "sleep 7807")...)
+	s.awaitRunning(t, "db1", "sleep 7807")
 	s.desk(t, `run=$(cat ~/run.pid); key=$(echo /run/user/$(id -u)/pim-ssh/run-g-*/key)
 		test -e "$key" && pkill -INT -P $run -x ssh || exit
 		while test -e "$key"; do :; done
 		kill -INT $run`).Want(t, 0)
 	run.Wait(t, timeout).Want(t, 130)
-	s.awaitGone(t, "sleep 7804")
+	s.awaitGone(t, "sleep 7807")
 	s.wantNothingLeft(t)
 }
 
