@@ -131,6 +131,7 @@ func newHostWithGrants(t testing.TB, n int) (*serving, broker.Stem) {
 	if err := a.ledger.Reload(); err != nil {
 		t.Fatal(err)
 	}
+	alice := a.windows.of(stem).open
 	for _, g := range a.ledger.Find(func(g broker.Grant) bool { return g.Stem != stem }) {
 		w := a.windows.of(g.Stem)
 		end := a.clock.Deadline(g.Until)
@@ -138,7 +139,8 @@ func newHostWithGrants(t testing.TB, n int) (*serving, broker.Stem) {
 		w.end = end
 		w.sessionsEnd = end
 		w.timersFor = end.Wall
-		w.setOpen(&openWindow{cgroup: a.windows.of(stem).open.cgroup, end: end, sessionsEnd: end, grant: g.Grant})
+		// With any other sudo, the agent would rewrite the rules of all these grants.
+		w.setOpen(&openWindow{cgroup: alice.cgroup, sudo: alice.sudo, end: end, sessionsEnd: end, grant: g.Grant})
 		a.openGrants.add(g.Grant, a.config.Lookup)
 	}
 	if open := a.OpenGrants(); open != n {
