@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"
@@ -49,7 +50,9 @@ func (a *Agent) TakeCommand(p *system.Peer) (s system.Session, text string, isNe
 		return s, g.Command, false, nil
 	}
 
-	err = a.retryWhenOpen(context.Background(), func() error { // the agent may have just restarted
+	// The agent may have just restarted. pim-record waits 10 s for the answer.
+	ctx := context.WithValue(context.Background(), waitsKey{}, func() waits { return waits{opening: 5 * time.Second} })
+	err = a.retryWhenOpen(ctx, func() error {
 		_, err := a.timeLeft(a.Snapshot(), g.Grant, finding.Logins)
 		return err
 	})

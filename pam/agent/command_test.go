@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pim-ssh/broker"
@@ -81,6 +82,20 @@ func TestACommandIsGivenToOneProcessOnly(t *testing.T) {
 		h.step()
 	}
 	h.wantCommand(h.shell("postgres", h.grantCommand("db-admin")), true)
+}
+
+func TestACommandWaitsForAnAgentThatIsSlowToRestart(t *testing.T) {
+	h := newManualHost(t, nil)
+	launcher := h.shell("postgres", h.grantCommand("db-admin"))
+	h.testAgent = h.m.restart(h.testAgent)
+	synctest.Test(t, func(*testing.T) {
+		restart := time.AfterFunc(3*time.Second, func() {
+			h.step()
+			h.step()
+		})
+		defer restart.Stop()
+		h.wantCommand(launcher, true)
+	})
 }
 
 func TestOneOfManySimultaneousProcessesGetsTheCommand(t *testing.T) {
