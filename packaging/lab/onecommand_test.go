@@ -324,6 +324,14 @@ func (s commandLab) ctrlC(t *testing.T) {
 	run.Wait(t, timeout).Want(t, 130)
 	s.awaitGone(t, "sleep 7807")
 	s.wantNothingLeft(t)
+
+	// A closed terminal has the same result as Ctrl-C.
+	run = s.beginWithPID(t, runLine("quick", "postgres", "sleep 7808")...)
+	s.awaitRunning(t, "db1", "sleep 7808")
+	s.desk(t, "kill -HUP $(cat ~/run.pid)").Want(t, 0)
+	run.Wait(t, timeout).Want(t, 130)
+	s.awaitGone(t, "sleep 7808")
+	s.wantNothingLeft(t)
 }
 
 func (s commandLab) resuming(t *testing.T) {

@@ -84,7 +84,7 @@ func RunExitCode(err error) int {
 	return statement.ExitNotRun
 }
 
-func runOnce(ctx context.Context, env *cli.Env, login, text string, role statement.RoleName, flags requestflow.RequestFlags) error {
+func runOnce(ctx context.Context, env *cli.Env, login, text string, role statement.RoleName, flags requestflow.RequestFlags) (err error) {
 	if err := statement.CheckCommandText(text); err != nil {
 		return cli.Usage("write one line of printable ASCII, or run a script that is on the host", "approvers must be able to read the command, and %v", err)
 	}
@@ -101,6 +101,11 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 
 	ctx, stop := untilCancelled(ctx)
 	defer stop()
+	defer func() {
+		if err != nil && ctx.Err() != nil { // the caller's context may not have seen the signal yet, and never sees SIGHUP
+			err = &cli.Interrupted{While: err}
+		}
+	}()
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
