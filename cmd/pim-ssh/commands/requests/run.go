@@ -75,7 +75,7 @@ func (h runHelp) Set(value string) error {
 	return h.Value.Set(value)
 }
 
-// RunExitCode returns the exit code of pim-ssh run, for which every failure of our own, apart from Ctrl-C, means
+// RunExitCode returns the exit code of pim-ssh run, for which every failure of our own, apart from a signal, means
 // that nothing ran.
 func RunExitCode(err error) int {
 	if err == nil || errors.As(err, new(*cli.CommandFailed)) || errors.As(err, new(*cli.Interrupted)) {
