@@ -71,12 +71,22 @@ func (c *company) invite(by *computer, name, flags string) {
 	login := pc.acceptInvitation(invited)
 
 	c.reviseWithRetry(by, line, func() outcome {
-		repeated := by.do("%s --no-wait", line)
-		if !strings.Contains(repeated.stderr, "cancelled the join code") {
+		repeated := by.try("%s --no-wait", line)
+		wasCancelled := strings.Contains(repeated.stderr, "cancelled the join code")
+		if repeated.code != 0 {
+			// policy.yaml may still have the key from a discarded revision, and user add has warned not to publish it.
+			const discard = "policy show --replace --out policy.yaml"
+			if wasCancelled && strings.Contains(repeated.stderr, discard) {
+				c.markReached("a steward discards an unpublished key")
+				by.do(discard)
+			}
+			repeated = by.do("%s --no-wait", line)
+		}
+		if !wasCancelled && !strings.Contains(repeated.stderr, "cancelled the join code") {
 			return repeated
 		}
 
-		// Removing a user discards any revision that is waiting for its delay, so this key needs a new invitation.
+		// A removal or a renewal discards any revision that is waiting for its delay, so this key needs a new invitation.
 		c.markReached("an invitation must be sent again")
 		if cancelled := login.wait(); cancelled.code == 0 {
 			c.fail("a cancelled invitation works", cancelled)
@@ -417,7 +427,7 @@ func (c *company) replaceBroker() {
 	old.stop()
 	b := c.newBroker(old.name)
 	entry := regexp.MustCompile(b.name + `: \{.*\n`).FindString(b.do("init --name %s --address %s --dir data", b.name, b.address))
-	c.editPolicy(`(?m)^  `+b.name+`:.*\n(    .*\n)*`, "  "+entry)
+	c.editPolicy(`(?m)^  "?`+b.name+`"?:.*\n(    .*\n)*`, "  "+entry) // an exported file quotes the name
 	delete(c.brokers, b.name)
 	c.revise(operator, "policy propose")
 	c.brokers[b.name] = b
