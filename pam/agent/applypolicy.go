@@ -40,8 +40,8 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 	}
 
 	a.config.StateChanged.Set()
-	err := errPolicyUnsaved
-	if a.config.AgentDir.IsPolicySaved() {
+	err := a.awaitSavedPolicy(ctx)
+	if err == nil {
 		err = a.RepairEtc(ctx)
 	}
 	if err != nil {
@@ -54,6 +54,20 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 	a.setApplied(now)
 	a.observer.PrivilegesChanged()
 	return a.config.AgentDir.PutJSON(now.ref, storage.AppliedPolicyFile)
+}
+
+// awaitSavedPolicy waits until the policy is on disk, and gives up if the disk fails. An unsaved policy alone is no sign
+// of trouble: the next revision may be arriving, or the disk may have been slow for a moment.
+func (a *Agent) awaitSavedPolicy(ctx context.Context) error {
+	for !a.config.AgentDir.IsPolicySaved() {
+		if a.config.AgentDir.Failure() != nil {
+			return errPolicyUnsaved
+		}
+		if !a.clock.Sleep(ctx, shortPause) {
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // RepairEtc rewrites our files in /etc to match the policy, by calling Config.ApplyPolicy. It first waits for any such

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
@@ -194,6 +195,42 @@ func TestRestartingTheAgentUndoesNothingThatTheDiskMissed(t *testing.T) {
 		m.list(m.revoked, m.lasting) // a lie
 		m.wantStarts(m.revoked, false)
 	})
+}
+
+func TestAPolicyThatIsStillBeingSavedRaisesNoFinding(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m := newDiskMachine(t)
+	agentDir := m.agent.config.AgentDir
+	var applied []bool
+	m.agent.config.ApplyPolicy = func(context.Context) error {
+		applied = append(applied, agentDir.IsPolicySaved())
+		return nil
+	}
+
+	// The revision arrives while the disk is busy with something else. The disk recovers, and the revision waits for Retry.
+	resume := mounttest.Hang(t, agentDir.Path(storage.AsideDir))
+	agentDir.Sync(storage.AsideDir)
+	next := hosttest.NextRevision(m.Deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"bob"} })
+	m.must(m.agent.takePolicy(next.Proofs()[1]))
+	resume()
+	wait.For(t, "the disk", func() bool {
+		agentDir.Keep(nil, "probe")
+		return agentDir.IsSaved("probe")
+	})
+	if agentDir.IsPolicySaved() {
+		t.Fatal("the policy is saved already")
+	}
+
+	m.agent.clock.After = func(time.Duration) <-chan time.Time {
+		agentDir.Retry()
+		return time.After(0)
+	}
+	err := m.agent.applyPolicy(t.Context())
+	if err != nil || m.hasFinding(finding.PolicyNotApplied) || !slices.Equal(applied, []bool{true}) {
+		t.Errorf("got %v and the findings %v; the policy was on disk when applied: %v", err, m.agent.OwnFindings(), applied)
+	}
 }
 
 func TestAHostThatMayHaveLostARevocationWaitsForABroker(t *testing.T) {
