@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/hosttest/mounttest"
@@ -519,4 +521,27 @@ func TestASessionThatARebootLostStillReachesAReview(t *testing.T) {
 	}
 	h.reboot()
 	h.wantBreakglassReports("entered e-1 ")
+}
+
+func TestSteadyReportsDoNotKeepOtherChangesOffTheDisk(t *testing.T) {
+	h := newReportingHost(t)
+	files := h.outbox.agentDir
+	if err := errors.Join(os.Mkdir(files.Path("file"), 0o700), files.Put(nil, "file"), os.Remove(files.Path("file"))); err != nil {
+		t.Fatal(err)
+	}
+	if files.IsSaved("file") {
+		t.Fatal("the write did not fail")
+	}
+
+	report := newReport(statement.SessionOpened, 1)
+	h.Put(report)
+	ctx, stop := context.WithCancel(t.Context())
+	var saving sync.WaitGroup
+	saving.Go(func() { h.saveBatches(ctx) })
+	defer saving.Wait()
+	defer stop()
+	wait.For(t, "the file to be saved", func() bool {
+		h.Put(report)
+		return files.IsSaved("file")
+	})
 }

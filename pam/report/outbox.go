@@ -139,11 +139,13 @@ func (o *outbox) hasQueued() bool {
 
 // saveBatches saves queued reports until ctx ends. It also retries failed disk writes regularly.
 func (o *outbox) saveBatches(ctx context.Context) {
+	retry := o.clock.Tick(pollPause) // outside the loop, so that steady reports cannot keep resetting it
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-o.clock.Tick(pollPause):
+		case <-retry:
 			o.agentDir.Retry()
+			retry = o.clock.Tick(pollPause)
 		case <-o.queued:
 			select {
 			case <-ctx.Done():
