@@ -78,9 +78,13 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.AgentDir
 }
 
 // TakeBeat simulates a heartbeat from a broker.
-func (a *Agent) TakeBeat() error {
-	stream := a.ledger.NewReceiver(a.reporter, func(statement.Restore, uint64) {}).NewStream(false, nil)
-	return stream.Take(watch.Frame{Beat: a.Snapshot().Now()})
+func (a *Agent) TakeBeat() error { return a.take(watch.Frame{Beat: a.Snapshot().Now()}) }
+
+// TakePolicy simulates a policy revision from a broker.
+func (a *Agent) TakePolicy(p statement.Proof) error { return a.take(watch.Frame{Policy: &p}) }
+
+func (a *Agent) take(frame watch.Frame) error {
+	return a.ledger.NewReceiver(a.reporter, func(statement.Restore, uint64) {}).NewStream(false, nil).Take(frame)
 }
 
 // Run runs an agent until the test ends or calls stop. It returns the directory that contains pam.sock and

@@ -33,7 +33,8 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 	}
 
 	w.fingerprint = m.fingerprint()
-	brokers := m.c.Agent.Snapshot().Chain.Current().Brokers
+	doc := m.c.Agent.Snapshot().Chain.Current()
+	brokers := doc.Brokers
 	found, err := m.c.Checks.Rest(ctx)
 	if ctx.Err() != nil {
 		return pollPause
@@ -52,6 +53,9 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 	})
 
 	found = slices.DeleteFunc(found, isKnownToAgent)
+	if m.revision() != doc.Revision { // the agent saves a revision before using it, and doctor may have looked in between
+		found = slices.DeleteFunc(found, func(f finding.Finding) bool { return f.ID == finding.AgentBehind })
+	}
 	w.nextCheckAt = m.c.Clock.Boot() + m.pauseAfter(found)
 	if len(reaches) < len(brokers) {
 		w.nextCheckAt = m.c.Clock.Boot() + checkPause

@@ -153,6 +153,8 @@ func (m *Monitor) fingerprint() string {
 	return fmt.Sprintln(m.c.Checks.Fingerprint(), revision, m.inputChanges.Load(), doc.Brokers, doc.HostAddresses[now.Host.Name])
 }
 
+func (m *Monitor) revision() uint64 { return m.c.Agent.Snapshot().Chain.Ref().Revision }
+
 func (m *Monitor) mode() statement.Mode {
 	if m.c.Agent.IsEnforcing() {
 		return statement.Enforcing

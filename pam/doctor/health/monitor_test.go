@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
@@ -56,13 +57,13 @@ type watchedHost struct {
 	seen     int // how many reports the test has already read
 }
 
-func newWatchedHost(t *testing.T) *watchedHost {
+func newWatchedHost(t *testing.T, edits ...func(*agent.Config)) *watchedHost {
 	h := &watchedHost{m: hosttest.NewMachine(t, brokertest.New(t, nil)), script: &scriptedCheck{fingerprint: "1"}}
 	h.m.Enforce()
 	h.Agent = agenttest.New(h.m, func(l *ledger.Ledger, files *storage.AgentDir) (_ agenttest.Reporter, err error) {
 		h.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files, Clock: h.m.Clock.Clock(), Log: h.m.Log.Logger()})
 		return h.reporter, err
-	})
+	}, edits...)
 	h.Monitor = New(Config{Agent: h.Agent, Reports: h.reporter, Changed: clock.NewEvent(), Clock: h.m.Clock.Clock(),
 		Log: h.m.Log.Logger(), Version: "0.6.0", Checks: Checks{
 			Fingerprint: func() string { return h.script.fingerprint },

@@ -103,14 +103,14 @@ func stillCounted(before, now []finding.Finding) []finding.Finding {
 	})
 }
 
-// findAndRepair runs the access checks, tries once to repair each finding that enforce can repair, and returns the
-// findings that remain. Repaired findings are not returned, because they need not mean tampering: after an upgrade,
-// this program may simply expect different files.
+// findAndRepair runs the access checks, tries once per policy revision to repair each finding that enforce can repair,
+// and returns the findings that remain. Repaired findings are not returned, because they need not mean tampering: after
+// an upgrade, this program may simply expect different files.
 //
 // If a check finds something while the host's files are changing, its result may be out of date, so it is repeated
 // once.
 func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
-	var tried []finding.Finding
+	tried := map[uint64][]finding.Finding{} // by revision
 	for repeated := false; ; {
 		w.m.c.Agent.CheckSudo(ctx) // detect sudo's features again, because the change that triggered this check may have replaced sudo
 		findings, err := w.m.c.Checks.Access(ctx)
@@ -120,18 +120,21 @@ func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, err
 			continue
 		}
 
+		revision := w.m.revision()
 		isRepairable := func(f finding.Finding) bool {
-			return f.IsRepairable() && !slices.Contains(tried, f)
+			return f.IsRepairable() && !slices.Contains(tried[revision], f)
 		}
 		if err != nil || w.m.c.Checks.Repair == nil || !slices.ContainsFunc(findings, isRepairable) {
 			return findings, err
 		}
 
-		tried = append(tried, findings...)
-		w.m.logFindings("GRANTS CAN BE BYPASSED: restoring the configuration",
-			lists.Keep(findings, func(f finding.Finding) bool { return f.Kind == finding.Written }))
-		w.m.logFindings("a file that enforce wrote has changed; restoring it",
-			lists.Keep(findings, func(f finding.Finding) bool { return f.Kind == finding.Restorable }))
+		tried[revision] = append(tried[revision], findings...)
+		if !w.m.c.Agent.IsApplyingPolicy() { // until a new revision is applied, the files are expected to differ
+			w.m.logFindings("GRANTS CAN BE BYPASSED: restoring the configuration",
+				lists.Keep(findings, func(f finding.Finding) bool { return f.Kind == finding.Written }))
+			w.m.logFindings("a file that enforce wrote has changed; restoring it",
+				lists.Keep(findings, func(f finding.Finding) bool { return f.Kind == finding.Restorable }))
+		}
 		if err := w.m.c.Checks.Repair(ctx); err != nil {
 			w.m.c.Log.Error("cannot restore the files that enforce wrote; run pim-hostd enforce", "error", err)
 		}
