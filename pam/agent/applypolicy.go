@@ -9,8 +9,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// errPolicyUnsaved means that the current revision is not on disk yet. pim-hostd enforce reads the policy from disk, so
-// it would apply an older revision.
+// errPolicyUnsaved means that the disk has failed to save the current revision. pim-hostd enforce reads the policy from
+// disk, so it would apply an older revision.
 var errPolicyUnsaved = errors.New("it is not saved yet, because the disk of the state directory is full, read-only or hung")
 
 // applyPolicies updates /etc after each policy revision, including revisions that arrived while the agent was stopped.
@@ -44,6 +44,9 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 	if err == nil {
 		err = a.RepairEtc(ctx)
 	}
+	if err != nil && a.ledger.Chain().Ref() != now.ref {
+		return nil // A revision arrived meanwhile, which can make enforce fail. The caller applies that one next.
+	}
 	if err != nil {
 		before := *cmp.Or(a.applied.Load(), &appliedPolicy{})
 		before.err = err
@@ -59,15 +62,18 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 // awaitSavedPolicy waits until the policy is on disk, and gives up if the disk fails. An unsaved policy alone is no sign
 // of trouble: the next revision may be arriving, or the disk may have been slow for a moment.
 func (a *Agent) awaitSavedPolicy(ctx context.Context) error {
-	for !a.config.AgentDir.IsPolicySaved() {
-		if a.config.AgentDir.Failure() != nil {
+	agentDir := a.config.AgentDir
+	for {
+		agentDir.Retry()
+		switch {
+		case agentDir.IsPolicySaved():
+			return nil
+		case agentDir.Failure() != nil:
 			return errPolicyUnsaved
-		}
-		if !a.clock.Sleep(ctx, shortPause) {
+		case !a.clock.Sleep(ctx, shortPause):
 			return ctx.Err()
 		}
 	}
-	return nil
 }
 
 // RepairEtc rewrites our files in /etc to match the policy, by calling Config.ApplyPolicy. It first waits for any such

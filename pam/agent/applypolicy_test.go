@@ -8,9 +8,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/storage"
 )
 
@@ -58,10 +60,39 @@ func TestSavedPolicyIsAppliedUntilThatSucceeds(t *testing.T) {
 			t.Errorf("%s: %d calls and %d retries", c.when, calls, retries)
 		}
 	}
+	h.clock.After = time.After
 	dir := filepath.Dir(h.config.AgentDir.Path(storage.HistoryFiles[0]))
 	h.must(errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)))
 	h.must(h.takePolicy(changeDBAdmin(h.d, withGroup).Proofs()[1]))
 	if err := h.applyPolicy(t.Context()); !errors.Is(err, errPolicyUnsaved) {
 		t.Errorf("a revision that is not on the disk: %v", err)
+	}
+}
+
+func TestFailureIsReportedOnlyForTheCurrentRevision(t *testing.T) {
+	h := newManualHost(t, nil)
+	next := changeDBAdmin(h.d, withGroup).Proofs()[1]
+	h.config.ApplyPolicy = func(context.Context) error {
+		h.must(h.takePolicy(next)) // the revision is new only the first time
+		return io.EOF
+	}
+	for _, want := range []bool{false, true} {
+		err := h.applyPolicy(t.Context())
+		isReported := slices.ContainsFunc(h.OwnFindings(), func(f finding.Finding) bool { return f.ID == finding.PolicyNotApplied })
+		if (err != nil) != want || isReported != want {
+			t.Errorf("got %v and the findings %v; want a failure: %v", err, h.OwnFindings(), want)
+		}
+	}
+}
+
+func TestReloadedRevisionIsApplied(t *testing.T) {
+	h := newManualHost(t, nil)
+	select {
+	case <-h.ledger.PolicyChanged():
+	default:
+	}
+	h.must(errors.Join(h.config.AgentDir.PutPolicy(changeDBAdmin(h.d, withGroup)), h.ledger.Reload()))
+	if len(h.ledger.PolicyChanged()) == 0 {
+		t.Error("the agent does not learn of the revision")
 	}
 }

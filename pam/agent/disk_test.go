@@ -209,13 +209,13 @@ func TestAPolicyThatIsStillBeingSavedRaisesNoFinding(t *testing.T) {
 		return nil
 	}
 
-	// The revision arrives while the disk is busy with something else. The disk recovers, and the revision waits for Retry.
+	// A hung write keeps the revision in memory. It stays there after the disk recovers, until something calls Retry.
 	resume := mounttest.Hang(t, agentDir.Path(storage.AsideDir))
 	agentDir.Sync(storage.AsideDir)
 	next := hosttest.NextRevision(m.Deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"bob"} })
 	m.must(m.agent.takePolicy(next.Proofs()[1]))
 	resume()
-	wait.For(t, "the disk", func() bool {
+	wait.For(t, "the disk to accept writes again", func() bool {
 		agentDir.Keep(nil, "probe")
 		return agentDir.IsSaved("probe")
 	})
@@ -223,11 +223,9 @@ func TestAPolicyThatIsStillBeingSavedRaisesNoFinding(t *testing.T) {
 		t.Fatal("the policy is saved already")
 	}
 
-	m.agent.clock.After = func(time.Duration) <-chan time.Time {
-		agentDir.Retry()
-		return time.After(0)
-	}
-	err := m.agent.applyPolicy(t.Context())
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	err := m.agent.applyPolicy(ctx)
 	if err != nil || m.hasFinding(finding.PolicyNotApplied) || !slices.Equal(applied, []bool{true}) {
 		t.Errorf("got %v and the findings %v; the policy was on disk when applied: %v", err, m.agent.OwnFindings(), applied)
 	}

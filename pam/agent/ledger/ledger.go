@@ -256,6 +256,9 @@ func (l *Ledger) Reload() error {
 	if saved.PolicyError != nil {
 		l.log.Error("granting has stopped on this host", "why", saved.PolicyError)
 	}
+	if onDisk > known {
+		l.policyChanged.Set()
+	}
 	l.log.Info("loaded the state directory", "policy", l.chain.Ref().Revision, "dossiers", len(saved.Dossiers))
 	return nil
 }
