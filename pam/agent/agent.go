@@ -144,8 +144,9 @@ type Agent struct {
 
 	claimsDue clock.Event // wakes checkClaims
 
-	applying sync.Mutex                    // one call of ApplyPolicy at a time
-	applied  atomic.Pointer[appliedPolicy] // nil until the first check by applyPolicies
+	ignoredFailure bool                          // the last call of applyPolicy ignored a failure
+	applying       sync.Mutex                    // one call of ApplyPolicy at a time
+	applied        atomic.Pointer[appliedPolicy] // nil until the first check by applyPolicies
 
 	// writeRulesFile writes a grant's sudoers file. It is a field so that TestLyingBrokers can avoid the real function,
 	// sudoers.Tools.WriteRules, which starts two programs for each call.

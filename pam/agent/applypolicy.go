@@ -44,8 +44,12 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 	if err == nil {
 		err = a.RepairEtc(ctx)
 	}
-	if err != nil && a.ledger.Chain().Ref() != now.ref {
-		return nil // A revision arrived meanwhile, which can make enforce fail. The caller applies that one next.
+
+	// A revision that arrives meanwhile can make enforce fail, and the caller applies that one next. So ignore such a
+	// failure, but not twice in a row.
+	a.ignoredFailure = err != nil && !a.ignoredFailure && a.ledger.Chain().Ref() != now.ref
+	if a.ignoredFailure {
+		return nil
 	}
 	if err != nil {
 		before := *cmp.Or(a.applied.Load(), &appliedPolicy{})

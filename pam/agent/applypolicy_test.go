@@ -12,7 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 )
 
@@ -94,5 +96,17 @@ func TestReloadedRevisionIsApplied(t *testing.T) {
 	h.must(errors.Join(h.config.AgentDir.PutPolicy(changeDBAdmin(h.d, withGroup)), h.ledger.Reload()))
 	if len(h.ledger.PolicyChanged()) == 0 {
 		t.Error("the agent does not learn of the revision")
+	}
+}
+
+func TestSteadyRevisionsHideNoFailure(t *testing.T) {
+	h := newManualHost(t, nil)
+	h.config.ApplyPolicy = func(context.Context) error {
+		h.d.Chain = hosttest.NextRevision(h.d, func(*policy.Document) {})
+		h.must(h.takePolicy(h.d.Chain.Proof(h.d.Chain.Ref().Revision)))
+		return io.EOF
+	}
+	if first, second := h.applyPolicy(t.Context()), h.applyPolicy(t.Context()); first != nil || second == nil {
+		t.Errorf("got %v, and then %v", first, second)
 	}
 }

@@ -4,37 +4,38 @@ package health
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"testing"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent"
+	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest"
 )
 
-// takeSecondRevision sends the agent policy revision 2. Later calls do nothing.
-func (h *watchedHost) takeSecondRevision() {
+var changedFile = finding.Finding{ID: finding.FileChanged, Where: "/etc/ssh/pim-ssh-ca.pub", Kind: finding.Written}
+
+func (h *watchedHost) takeNextRevision() {
 	h.m.T.Helper()
-	if h.Snapshot().Chain.Ref().Revision > 1 {
-		return
-	}
-	next := hosttest.NextRevision(h.m.Deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"bob"} })
-	if err := h.TakePolicy(next.Proofs()[1]); err != nil {
+	d := h.m.Deployment
+	d.Chain = hosttest.NextRevision(d, func(*policy.Document) {})
+	if err := h.TakePolicy(d.Chain.Proof(d.Chain.Ref().Revision)); err != nil {
 		h.m.T.Fatal(err)
 	}
 }
 
 func TestRevisionDuringARepairIsNoBypass(t *testing.T) {
 	h := newWatchedHost(t)
-	h.script.findings = []finding.Finding{{ID: finding.FileChanged, Where: "/etc/ssh/pim-ssh-ca.pub", Kind: finding.Written}}
+	h.script.findings = []finding.Finding{changedFile}
 	h.c.Checks = h.script.asChecks()
 	h.c.Checks.Repair = func(context.Context) error {
 		h.script.repairs++
 		if h.script.repairs == 1 {
-			h.takeSecondRevision() // the repaired file is out of date again
+			h.takeNextRevision() // the repaired file is out of date again
 		} else {
 			h.script.findings = nil
 		}
@@ -48,27 +49,55 @@ func TestRevisionDuringARepairIsNoBypass(t *testing.T) {
 	}
 }
 
-func TestFilesOfTheLastRevisionAreNotLoggedAsABypass(t *testing.T) {
-	h := newWatchedHost(t, func(c *agent.Config) { c.ApplyPolicy = func(context.Context) error { return nil } })
-	h.script.findings = []finding.Finding{{ID: finding.FileChanged, Where: "/etc/ssh/pim-ssh-ca.pub", Kind: finding.Written}}
+func TestSteadyRevisionsHideNoBypass(t *testing.T) {
+	const revisions = 20
+	h := newWatchedHost(t)
+	h.script.findings = []finding.Finding{changedFile}
 	h.c.Checks = h.script.asChecks()
 	h.c.Checks.Repair = func(context.Context) error {
-		h.script.findings = nil
+		h.script.repairs++
+		if h.script.repairs < revisions {
+			h.takeNextRevision()
+		}
 		return nil
 	}
 
-	h.takeSecondRevision()
 	w := accessWatch{m: h.Monitor}
 	w.poll(t.Context())
-	if log := h.m.Log.String(); h.script.findings != nil || strings.Contains(log, "BYPASSED") {
-		t.Errorf("found %v:\n%s", h.script.findings, log)
+	if found := h.Snapshot().Findings.All; len(found) == 0 || h.script.repairs >= revisions {
+		t.Errorf("found %v after %d repairs", found, h.script.repairs)
+	}
+}
+
+func TestChangedFileIsLoggedUnlessARevisionIsBeingApplied(t *testing.T) {
+	for _, hasFailed := range []bool{false, true} {
+		h := newWatchedHost(t, func(c *agent.Config) { c.ApplyPolicy = func(context.Context) error { return io.EOF } })
+		h.script.findings = []finding.Finding{changedFile}
+		h.c.Checks = h.script.asChecks()
+		h.c.Checks.Repair = func(context.Context) error {
+			h.script.findings = nil
+			return nil
+		}
+		h.takeNextRevision()
+		if hasFailed {
+			agenttest.Run(h.m, h.Agent)
+			wait.For(t, "the failure", func() bool { return strings.Contains(h.m.Log.String(), "cannot apply the current policy") })
+		}
+
+		w := accessWatch{m: h.Monitor}
+		w.poll(t.Context())
+		if log := h.m.Log.String(); h.script.findings != nil || strings.Contains(log, "BYPASSED") != hasFailed {
+			t.Errorf("applying has failed: %v; found %v:\n%s", hasFailed, h.script.findings, log)
+		}
 	}
 }
 
 func TestAgentThatIsSavingARevisionIsNotBehind(t *testing.T) {
 	h := newWatchedHost(t)
 	h.c.Checks.Rest = func(context.Context) ([]finding.Finding, error) {
-		h.takeSecondRevision()
+		if h.revision() == 1 {
+			h.takeNextRevision()
+		}
 		return []finding.Finding{finding.New(finding.AgentBehind, "agent", "behind", "reload")}, nil
 	}
 	for _, want := range []bool{false, true} {

@@ -103,6 +103,9 @@ func stillCounted(before, now []finding.Finding) []finding.Finding {
 	})
 }
 
+// maxRepairedRevisions ends a round of repairs during which revisions keep arriving, so that they cannot hide a bypass.
+const maxRepairedRevisions = 4
+
 // findAndRepair runs the access checks, tries once per policy revision to repair each finding that enforce can repair,
 // and returns the findings that remain. Repaired findings are not returned, because they need not mean tampering: after
 // an upgrade, this program may simply expect different files.
@@ -122,14 +125,14 @@ func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, err
 
 		revision := w.m.revision()
 		isRepairable := func(f finding.Finding) bool {
-			return f.IsRepairable() && !slices.Contains(tried[revision], f)
+			return f.IsRepairable() && !slices.Contains(tried[revision], f) && len(tried) < maxRepairedRevisions
 		}
 		if err != nil || w.m.c.Checks.Repair == nil || !slices.ContainsFunc(findings, isRepairable) {
 			return findings, err
 		}
 
 		tried[revision] = append(tried[revision], findings...)
-		if !w.m.c.Agent.IsApplyingPolicy() { // until a new revision is applied, the files are expected to differ
+		if !w.m.expectsOldFiles() {
 			w.m.logFindings("GRANTS CAN BE BYPASSED: restoring the configuration",
 				lists.Keep(findings, func(f finding.Finding) bool { return f.Kind == finding.Written }))
 			w.m.logFindings("a file that enforce wrote has changed; restoring it",
@@ -140,6 +143,12 @@ func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, err
 		}
 		w.fingerprint = w.m.fingerprint()
 	}
+}
+
+// expectsOldFiles reports whether the agent is about to rewrite /etc for a new revision, and has not failed at it.
+func (m *Monitor) expectsOldFiles() bool {
+	return m.c.Agent.IsApplyingPolicy() &&
+		!slices.ContainsFunc(m.c.Agent.OwnFindings(), func(f finding.Finding) bool { return f.ID == finding.PolicyNotApplied })
 }
 
 // logFindings writes findings to the journal, up to maxLogged of them.
