@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
@@ -284,12 +285,18 @@ func TestALapseIsRecordedByTheSweep(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stream.Close()
-	proof, err := p.newRequest("alice", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := p.as("alice").Submit(t.Context(), proof); err != nil {
-		t.Fatal(err)
+	// A request for one second is refused if the clock ticks before the broker has it, so try again for longer.
+	for duration := statement.Seconds(1); ; duration *= 2 {
+		proof, err := p.newRequest("alice", duration)
+		if err == nil {
+			_, err = p.as("alice").Submit(t.Context(), proof)
+		}
+		if err == nil {
+			break
+		}
+		if broker.KindOf(err) != broker.Expired {
+			t.Fatal(err)
+		}
 	}
 	deadline := time.Now().Add(time.Minute)
 	for time.Now().Before(deadline) {
