@@ -12,7 +12,10 @@ import (
 //
 // Both this call and the code under test must run on the main thread. To keep the main goroutine on that thread, call
 // runtime.LockOSThread in an init function.
-func StopHere() error { return syscall.Kill(os.Getpid(), syscall.SIGSTOP) }
+func StopHere() error {
+	// Signal this thread only. The others are not traced, so if one of them took the signal, they would all stay stopped.
+	return syscall.Tgkill(os.Getpid(), syscall.Gettid(), syscall.SIGSTOP)
+}
 
 // maxCalls is the number of system calls after which AtEachSystemCall gives up. Writing a file takes far fewer, so
 // reaching the limit means that the counting has gone wrong.
