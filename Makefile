@@ -18,11 +18,11 @@ VERSION := 0.7.0
 # With the same flags everywhere, tests share compiled packages with the programs that they build. Debug information is
 # left out of both.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false $(NO_INLINING)
-# The targets below turn off inlining, which makes compiling a third faster. The standard library and the JSON library
-# keep it, because tests spend most of their time there. Targets that install, release or benchmark keep it everywhere.
+# The targets below turn off inlining, which makes compiling a third faster. The standard library keeps it, because
+# tests spend most of their time there. Targets that install, release or benchmark keep it everywhere.
 UNINLINED := pim-ssh github.com go.opentelemetry.io google.golang.org
 demo playground test test-slow test-slow-lab unit lab-test lint: export NO_INLINING = \
-  $(foreach from,$(UNINLINED),'-gcflags=$(from)/...=-l -dwarf=false') -gcflags=github.com/go-json-experiment/...=-dwarf=false
+  $(foreach from,$(UNINLINED),'-gcflags=$(from)/...=-l -dwarf=false')
 # The race detector skips the standard library's Ed25519 arithmetic, which does not touch our own variables.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 # List the slowest packages first, so that no CPU core is idle at the end of the run.

@@ -2,10 +2,10 @@ package cluster
 
 import (
 	"encoding/binary"
+	"encoding/json/v2"
 	"errors"
 	"sync"
 
-	"github.com/go-json-experiment/json"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 

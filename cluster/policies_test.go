@@ -2,10 +2,9 @@ package cluster
 
 import (
 	"encoding/binary"
+	"encoding/json/v2"
 	"errors"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"

@@ -13,10 +13,9 @@ import (
 	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
 )
 
 func TestLinksInTheRepository(t *testing.T) {
@@ -146,20 +145,20 @@ var (
 
 func parseMarkdown(source []byte) markdown {
 	m := markdown{anchors: map[string]bool{}}
-	document := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source))
+	document := parser.New(parser.WithExtensions(extension.TableParser)).Parse(source)
 	var visit func(ast.Node)
 	visit = func(node ast.Node) {
 		switch n := node.(type) {
 		case *ast.Link:
-			m.links = append(m.links, string(n.Destination))
+			m.links = append(m.links, n.Destination.Value(source))
 		case *ast.Image:
-			m.links = append(m.links, string(n.Destination))
+			m.links = append(m.links, n.Destination.Value(source))
 		case *ast.Heading:
 			m.addHeading(plainText(n, source))
 		case *ast.RawHTML:
-			m.addHTML(n.Segments.Value(source))
+			m.addHTML(n.Value.Bytes(source))
 		case *ast.HTMLBlock:
-			m.addHTML(n.Lines().Value(source))
+			m.addHTML(n.Value.Bytes(source))
 		}
 		for child := node.FirstChild(); child != nil; child = child.NextSibling() {
 			visit(child)
@@ -190,8 +189,11 @@ func (m *markdown) addHTML(html []byte) {
 }
 
 func plainText(node ast.Node, source []byte) string {
-	if n, is := node.(*ast.Text); is {
-		return string(n.Segment.Value(source))
+	switch n := node.(type) {
+	case *ast.Text:
+		return n.Value.Value(source)
+	case *ast.CodeSpan:
+		return n.Value.Value(source)
 	}
 	var all strings.Builder
 	for child := node.FirstChild(); child != nil; child = child.NextSibling() {

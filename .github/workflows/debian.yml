@@ -28,6 +28,6 @@ jobs:
         run: |
           sudo cp -r . /srv/pim-ssh
           docker run --rm --privileged --init --cgroupns host --volume /dev:/dev \
-            --volume /srv/pim-ssh:/srv/pim-ssh --workdir /srv/pim-ssh golang:1.26-bookworm make "$TARGET"
+            --volume /srv/pim-ssh:/srv/pim-ssh --workdir /srv/pim-ssh golang:1.27-bookworm make "$TARGET"
         env:
           TARGET: ${{ inputs.target }}

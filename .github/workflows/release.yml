@@ -11,7 +11,7 @@ jobs:
       contents: write
     outputs:
       checksums: ${{ steps.checksums.outputs.base64 }}
-    container: golang:1.26-bookworm # releases are built on Debian 12
+    container: golang:1.27-bookworm # releases are built on Debian 12
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,11 +1,10 @@
 package alert
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"

@@ -1,10 +1,9 @@
 package alert
 
 import (
+	"encoding/json/v2"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"

@@ -3,12 +3,11 @@
 package alert
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"

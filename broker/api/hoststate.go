@@ -2,12 +2,11 @@ package api
 
 import (
 	"context"
+	"encoding/json/v2"
 	"io"
 	"net/http"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/hoststate"

@@ -1,11 +1,10 @@
 package api
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 )

@@ -1,11 +1,10 @@
 package api
 
 import (
+	"encoding/json/v2"
 	"net/http"
 	"sync/atomic"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"

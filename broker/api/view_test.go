@@ -1,10 +1,9 @@
 package api
 
 import (
+	"encoding/json/v2"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 )
 
 // TestRequiredFieldsAreAlwaysEncoded encodes empty views. Scripts rely on these fields.

@@ -2,9 +2,8 @@ package brokertest
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"strconv"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"

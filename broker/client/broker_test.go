@@ -2,6 +2,7 @@ package client
 
 import (
 	"crypto/rand"
+	"encoding/json/v2"
 	"io"
 	"log"
 	"net"
@@ -10,7 +11,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"

@@ -1,10 +1,10 @@
 package client
 
 import (
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
 
-	"github.com/go-json-experiment/json"
 	"github.com/rogpeppe/go-internal/lockedfile"
 
 	"pim-ssh/broker/atomicfile"

@@ -1,14 +1,13 @@
 package client
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"

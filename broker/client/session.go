@@ -3,9 +3,9 @@ package client
 import (
 	"context"
 	"crypto/ed25519"
+	"encoding/json/v2"
 	"errors"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"

@@ -3,12 +3,12 @@ package client
 import (
 	"encoding/asn1"
 	"encoding/binary"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"math/big"
 	"strings"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/hiddeco/sshsig"
 	"golang.org/x/crypto/ssh"
 

@@ -2,12 +2,11 @@ package fsm
 
 import (
 	"encoding/base64"
+	"encoding/json/v2"
 	"fmt"
 	"slices"
 	"syscall"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"

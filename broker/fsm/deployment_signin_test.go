@@ -7,12 +7,11 @@ import (
 	"crypto/sha256"
 	"encoding/asn1"
 	"encoding/base64"
+	"encoding/json/v2"
 	"maps"
 	"math/big"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"

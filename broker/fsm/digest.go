@@ -3,12 +3,11 @@ package fsm
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/json/v2"
 	"maps"
 	"slices"
 
 	"pim-ssh/broker/statement"
-
-	"github.com/go-json-experiment/json"
 )
 
 // The hashes in this file give equal states equal digests, in whatever order they were built. Digests are in the audit

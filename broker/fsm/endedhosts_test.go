@@ -2,12 +2,11 @@ package fsm
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"

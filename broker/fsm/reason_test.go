@@ -1,13 +1,13 @@
 package fsm
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker"

@@ -3,12 +3,11 @@ package fsm
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"sync"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 )
 
 // table is a sorted map that can be copied in constant time. A stored value is replaced, never changed, because copies
@@ -38,29 +38,25 @@ type treeTable[K ~string, V any] struct {
 }
 
 func (t *treeTable[K, V]) len() int            { return t.tree.Len() }
-func (t *treeTable[K, V]) get(key K) (V, bool) { return t.tree.Get(key) }
+func (t *treeTable[K, V]) get(key K) (V, bool) { return t.tree.Lookup(key) }
 func (t *treeTable[K, V]) set(key K, value V)  { t.tree.Set(key, value) }
 func (t *treeTable[K, V]) delete(key K)        { t.tree.Delete(key) }
 func (t *treeTable[K, V]) values() iter.Seq[V] { return t.from("") }
-
-func (t *treeTable[K, V]) at(key K) V {
-	value, _ := t.get(key)
-	return value
-}
+func (t *treeTable[K, V]) at(key K) V          { return t.tree.Get(key) }
 
 func (t *treeTable[K, V]) first() V {
-	_, value, _ := t.tree.Min()
+	_, value, _ := t.tree.Front()
 	return value
 }
 
 func (t *treeTable[K, V]) from(first K) iter.Seq[V] {
 	return func(yield func(V) bool) {
-		t.tree.Ascend(first, func(_ K, value V) bool { return yield(value) })
+		t.tree.Ascend(first)(func(_ K, value V) bool { return yield(value) })
 	}
 }
 
 func (t *treeTable[K, V]) clone() table[K, V] {
 	t.copying.Lock()
 	defer t.copying.Unlock()
-	return &treeTable[K, V]{tree: *t.tree.Copy()}
+	return &treeTable[K, V]{tree: *t.tree.Clone()}
 }

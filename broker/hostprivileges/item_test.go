@@ -1,13 +1,13 @@
 package hostprivileges
 
 import (
+	"encoding/json/v2"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 

@@ -3,11 +3,10 @@ package hoststate
 import (
 	"bytes"
 	"context"
+	"encoding/json/v2"
 	"io"
 	"sync"
 	"time"
-
-	"github.com/go-json-experiment/json"
 )
 
 // MaxLine is the maximum size of an encoded State in bytes, including the newline.

@@ -1,10 +1,10 @@
 package hoststate
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"

@@ -2,9 +2,8 @@ package policy
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 )

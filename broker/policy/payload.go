@@ -3,10 +3,9 @@ package policy
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 )

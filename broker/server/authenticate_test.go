@@ -2,13 +2,12 @@ package server
 
 import (
 	"encoding/base64"
+	"encoding/json/v2"
 	"net/http"
 	"strings"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"

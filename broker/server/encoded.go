@@ -1,10 +1,9 @@
 package server
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"sync"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"crypto/rand"
+	"encoding/json/v2"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -13,8 +14,6 @@ import (
 	"testing"
 	"time"
 	_ "time/tzdata"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"

@@ -2,13 +2,12 @@ package server
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"

@@ -1,10 +1,9 @@
 package statement
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Open is like OpenAs, but accepts any kind of statement except a policy. It is for brokers and readers of the audit

@@ -2,10 +2,9 @@ package statement
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
-
-	"github.com/go-json-experiment/json"
 )
 
 // DecodeStrict reads exactly one JSON value in UTF-8. It refuses unknown, duplicate and case-variant members, and data

@@ -2,10 +2,9 @@ package statement_test
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"

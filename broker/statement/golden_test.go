@@ -1,12 +1,12 @@
 package statement_test
 
 import (
+	"encoding/json/v2"
 	"flag"
 	"os"
 	"path/filepath"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker/statement"

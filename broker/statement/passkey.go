@@ -7,13 +7,13 @@ import (
 	"crypto/sha512"
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"math/big"
 	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json"
 	"github.com/hiddeco/sshsig"
 	"golang.org/x/crypto/ssh"
 )

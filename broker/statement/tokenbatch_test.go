@@ -1,11 +1,10 @@
 package statement_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"slices"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"

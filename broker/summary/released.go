@@ -1,8 +1,8 @@
 package summary
 
 import (
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 )
 
 // OCSF is like AsOCSF, but returns the event as a map. The key "unmapped" holds e itself. This method exists only for

@@ -3,9 +3,8 @@ package summary
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/idtoken/claims"

@@ -3,13 +3,13 @@ package clustertest
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json/v2"
 	"errors"
 	"net/http/httptest"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"

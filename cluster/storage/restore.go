@@ -1,13 +1,13 @@
 package storage
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"iter"
 	"os"
 	"path/filepath"
 
-	"github.com/go-json-experiment/json"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 

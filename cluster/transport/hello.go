@@ -2,6 +2,7 @@ package transport
 
 import (
 	"encoding/binary"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +10,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/go-json-experiment/json"
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker/statement"

@@ -2,11 +2,10 @@ package main
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"net/http"
 	"net/http/httptest"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"

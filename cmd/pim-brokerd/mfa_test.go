@@ -4,13 +4,12 @@ package main
 
 import (
 	"crypto/rand"
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"

@@ -3,10 +3,9 @@
 package main
 
 import (
+	"encoding/json/v2"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/statement"

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"net"
@@ -18,8 +19,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"

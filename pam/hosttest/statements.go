@@ -2,9 +2,8 @@ package hosttest
 
 import (
 	"crypto"
+	"encoding/json/v2"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"

@@ -2,10 +2,10 @@ package join
 
 import (
 	"context"
+	"encoding/json/v2"
 	"encoding/pem"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"

@@ -3,13 +3,12 @@ package privileges
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/yamlfile"
 	"pim-ssh/pam/system"

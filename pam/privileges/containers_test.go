@@ -4,13 +4,13 @@ package privileges
 
 import (
 	"encoding/binary"
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 

@@ -2,6 +2,7 @@ package privileges
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"maps"
@@ -9,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/lists"

@@ -1,13 +1,12 @@
 package privileges
 
 import (
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/pam/enforce/configfiles"
 )

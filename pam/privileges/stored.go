@@ -1,10 +1,9 @@
 package privileges
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A saved snapshot has no JSON field for a file's mode and owner (State.Access). Release 0.3.0 refuses snapshots with

@@ -1,9 +1,8 @@
 package privileges
 
 import (
+	"encoding/json/v2"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 )

@@ -1,11 +1,10 @@
 package storage
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io/fs"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 )

@@ -1,11 +1,10 @@
 package sudoers
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"strings"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // File is sudoers as sudo's own parser understands it: the JSON of `cvtsudoers -f json`.

@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"context"
 	"crypto"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/pam/uplink/link"
 )

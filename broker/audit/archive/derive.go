@@ -1,7 +1,7 @@
 package archive
 
 import (
-	"github.com/go-json-experiment/json"
+	"encoding/json/v2"
 
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"

@@ -1,14 +1,13 @@
 package archive
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"sort"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"

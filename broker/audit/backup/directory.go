@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +12,6 @@ import (
 	"slices"
 
 	"filippo.io/age"
-	"github.com/go-json-experiment/json"
 	"github.com/rogpeppe/go-internal/lockedfile"
 
 	"pim-ssh/broker/atomicfile"

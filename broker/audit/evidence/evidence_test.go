@@ -2,6 +2,7 @@ package evidence
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"maps"
@@ -13,8 +14,6 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"

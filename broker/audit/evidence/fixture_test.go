@@ -2,6 +2,7 @@ package evidence
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"io/fs"
 	"iter"
 	"maps"
@@ -13,7 +14,6 @@ import (
 	"testing/fstest"
 
 	"filippo.io/age"
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"

@@ -3,12 +3,11 @@
 package reader
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"slices"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"

@@ -2,6 +2,7 @@ package reader
 
 import (
 	"crypto/rand"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"log"
@@ -18,7 +19,6 @@ import (
 	"testing"
 
 	"filippo.io/age"
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"

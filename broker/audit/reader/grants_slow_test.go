@@ -3,11 +3,10 @@
 package reader
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"slices"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"

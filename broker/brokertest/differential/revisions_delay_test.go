@@ -1,14 +1,13 @@
 package differential
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"

@@ -1,11 +1,10 @@
 package generate
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest/model"
 	"pim-ssh/broker/policy"

@@ -1,9 +1,9 @@
 package generate
 
 import (
+	"encoding/json/v2"
 	"slices"
 
-	"github.com/go-json-experiment/json"
 	"github.com/hiddeco/sshsig"
 
 	"pim-ssh/broker/policy"

@@ -1,6 +1,7 @@
 package hoststore
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"maps"
@@ -10,8 +11,6 @@ import (
 	"strings"
 	"time"
 	"unicode"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"

@@ -12,9 +12,8 @@ package hoststore
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"

@@ -1,11 +1,10 @@
 package claims_test
 
 import (
+	"encoding/json/jsontext"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/idtoken/claims"

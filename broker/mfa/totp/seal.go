@@ -3,13 +3,13 @@ package totp
 import (
 	"bytes"
 	"crypto/ed25519"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 )

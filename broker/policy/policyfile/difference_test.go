@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
+	canonical "encoding/json/v2"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
-	canonical "github.com/go-json-experiment/json"
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 

@@ -3,14 +3,13 @@ package history
 import (
 	"bytes"
 	"context"
+	"encoding/json/v2"
 	"iter"
 	"log/slog"
 	"os"
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"

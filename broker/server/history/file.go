@@ -2,11 +2,10 @@ package history
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"os"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy/policyfile"

@@ -2,11 +2,10 @@ package history
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"os"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"

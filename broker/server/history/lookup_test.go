@@ -1,13 +1,12 @@
 package history
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"math"
 	"os"
 	"slices"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"

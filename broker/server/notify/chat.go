@@ -131,14 +131,14 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 	name, _, _ := strings.Cut(u.Scheme, "+")
 	p, known := protocols[strings.TrimSuffix(strings.TrimSuffix(u.Scheme, "https"), "http")]
 	switch {
-	case libraryLimits[name] != 0:
+	case libraryServices[name].limit != 0:
 		return newService(e, address, u)
 	case name == "logger":
 		return nil, errors.New("logger:// is not supported: every event is already in the journal")
 	case u.Scheme == "mailto" || (u.Scheme == "" && strings.Contains(address, "@")):
 		return nil, errors.New("mail requires a server: use smtp://HOST/?from=ADDRESS&to=ADDRESS")
 	case !known:
-		names := slices.AppendSeq([]string{"https", "smtp"}, maps.Keys(libraryLimits))
+		names := slices.AppendSeq([]string{"https", "smtp"}, maps.Keys(libraryServices))
 		names = slices.DeleteFunc(slices.AppendSeq(names, maps.Keys(protocols)),
 			func(name string) bool { return strings.HasSuffix(name, "+") })
 		slices.Sort(names)

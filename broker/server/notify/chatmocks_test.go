@@ -2,6 +2,7 @@ package notify
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"encoding/xml"
 	"fmt"
 	"io"
@@ -12,8 +13,6 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json"
 )
 
 // This file has mocks of the services, each written from the sources that its comment names.

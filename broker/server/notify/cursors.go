@@ -3,13 +3,12 @@ package notify
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"maps"
 	"os"
 	"sync"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/atomicfile"

@@ -3,10 +3,12 @@ package notify
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -46,12 +48,25 @@ func TestOnlyTheNewestGivenUpMessagesAreListed(t *testing.T) {
 	}
 }
 
-func TestCallsThatNeverReturnAreLimited(t *testing.T) {
-	var s service
-	s.calls.Store(maxCalls)
-	if _, err := s.send(context.Background(), nil); err == nil || !strings.Contains(err.Error(), "restart it") {
-		t.Error(err)
+func TestACallOfTheLibraryEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	hungUp := make(chan struct{})
+	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body) // the server notices a closed connection only after the body
+		cancel()
+		<-r.Context().Done()
+		close(hungUp)
+	}))
+	defer silent.Close()
+
+	r, err := Destination{URL: "bark://:key@" + silent.Listener.Addr().String() + "/?scheme=http"}.route(credentials(t.TempDir()))
+	if err != nil {
+		t.Fatal(err)
 	}
+	if _, err := r.sender.send(ctx, []message{{}}); err == nil || ctx.Err() == nil {
+		t.Fatalf("got %v", err)
+	}
+	<-hungUp
 }
 
 func TestOnePersonsMessagesLeaveRoomForOthers(t *testing.T) {

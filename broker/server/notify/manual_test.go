@@ -43,7 +43,7 @@ func TestEachServiceInTheManualHasAMockAndItsLimit(t *testing.T) {
 			t.Errorf("%s takes %d bytes, and the manual says %s", cells[1], limit, cells[2])
 		}
 	}
-	if others := fmt.Sprintf("Its %d other schemes", len(libraryLimits)); !strings.Contains(manual, others) {
+	if others := fmt.Sprintf("Its %d other schemes", len(libraryServices)); !strings.Contains(manual, others) {
 		t.Errorf("the manual lacks %q", others)
 	}
 }

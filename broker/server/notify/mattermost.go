@@ -10,7 +10,7 @@ import (
 
 type mattermostMessage struct {
 	Text   string `json:"text"`
-	poseAs `json:",inline"`
+	poseAs `json:",embed"`
 }
 
 // openMattermost reads mattermost://NAME@HOST/TOKEN/CHANNEL.

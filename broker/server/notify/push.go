@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"encoding/json/jsontext"
 	"errors"
 	"maps"
 	"net/http"
@@ -11,8 +12,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker/policy"
 )

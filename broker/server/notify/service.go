@@ -4,13 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 
-	"github.com/nicholas-fedor/shoutrrr/pkg/router"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/googlechat"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/lark"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/rocketchat"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/signal"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/wecom"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/zulip"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/incident/opsgenie"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/push/bark"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/push/ifttt"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/push/pushbullet"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/push/pushover"
+	"github.com/nicholas-fedor/shoutrrr/pkg/services/specialized/notifiarr"
 	"github.com/nicholas-fedor/shoutrrr/pkg/types"
 
 	"pim-ssh/broker/statement"
@@ -21,17 +32,35 @@ import (
 type service struct {
 	url, scheme string
 	secrets     *strings.Replacer
-	calls       atomic.Int32 // number of calls in progress
 }
 
-// libraryLimits maps each service that shoutrrr handles to our maximum message size in bytes. The library does not
-// split long messages.
-var libraryLimits = map[string]int{"bark": 2000, "googlechat": 4000, "hangouts": 4000, "ifttt": 2000, "lark": 4000,
-	"notifiarr": 2000, "opsgenie": 4000, "pushbullet": 2000, "pushover": 1024, "rocketchat": 4000, "signal": 2000,
-	"wecom": 2048, "zulip": 4000}
+// libraryClient is shoutrrr's client for one service.
+type libraryClient interface {
+	types.Service
+	types.ContextSender
+	types.HTTPClientSetter
+}
 
-// maxCalls limits calls that have not returned, so that a receiver that never answers cannot use up our connections.
-const maxCalls = 64
+// libraryServices lists the services that shoutrrr handles. We do not use its router, which would link all its other
+// services into the broker, with their XMPP and MQTT libraries.
+var libraryServices = map[string]struct {
+	limit     int // our maximum message size in bytes; the library does not split long messages
+	newClient func() libraryClient
+}{
+	"bark":       {2000, func() libraryClient { return new(bark.Service) }},
+	"googlechat": {4000, func() libraryClient { return new(googlechat.Service) }},
+	"hangouts":   {4000, func() libraryClient { return new(googlechat.Service) }},
+	"ifttt":      {2000, func() libraryClient { return new(ifttt.Service) }},
+	"lark":       {4000, func() libraryClient { return new(lark.Service) }},
+	"notifiarr":  {2000, func() libraryClient { return new(notifiarr.Service) }},
+	"opsgenie":   {4000, func() libraryClient { return new(opsgenie.Service) }},
+	"pushbullet": {2000, func() libraryClient { return new(pushbullet.Service) }},
+	"pushover":   {1024, func() libraryClient { return new(pushover.Service) }},
+	"rocketchat": {4000, func() libraryClient { return new(rocketchat.Service) }},
+	"signal":     {2000, func() libraryClient { return new(signal.Service) }},
+	"wecom":      {2048, func() libraryClient { return new(wecom.Service) }},
+	"zulip":      {4000, func() libraryClient { return new(zulip.Service) }},
+}
 
 func newService(e Endpoint, address string, u *url.URL) (sender, error) {
 	scheme, _, _ := strings.Cut(u.Scheme, "+")
@@ -46,37 +75,19 @@ func newService(e Endpoint, address string, u *url.URL) (sender, error) {
 	if strings.Contains(address, personMark) { // the library cannot validate the URL without a real recipient
 		return s, nil
 	}
-	return s, s.call("", func(types.Service) error { return nil })
+	return s, s.call("", func(libraryClient) error { return nil })
 }
 
 func (s *service) send(ctx context.Context, batch []message) (int, error) {
-	if s.calls.Load() >= maxCalls {
-		return 0, errors.New("the receiver keeps connections open without answering: restart it")
-	}
-
 	k := markdown
 	if slices.Contains([]string{"opsgenie", "signal", "pushover"}, s.scheme) {
 		k = unlinked
 	}
-	p := k.fit(batch, "", libraryLimits[s.scheme])
-	to := batch[0].to
-
-	s.calls.Add(1)
-	done := make(chan error, 1)
-	go func() { // shoutrrr cannot be cancelled, so this goroutine lasts until the connection ends
-		defer s.calls.Add(-1)
-		done <- s.call(to, func(to types.Service) error { return to.Send(p.text(), &types.Params{}) })
-	}()
-
-	select {
-	case <-ctx.Done():
-		return 0, fmt.Errorf("no answer within %v", sendTimeout)
-	case err := <-done:
-		if err != nil {
-			return 0, err
-		}
-		return len(p.notes), nil
+	p := k.fit(batch, "", libraryServices[s.scheme].limit)
+	if err := s.call(batch[0].to, func(c libraryClient) error { return c.SendContext(ctx, p.text(), nil) }); err != nil {
+		return 0, err
 	}
+	return len(p.notes), nil
 }
 
 // quotedURL matches URLs in the shoutrrr library's error messages, so that they can be removed. The library puts our
@@ -84,18 +95,34 @@ func (s *service) send(ctx context.Context, batch []message) (int, error) {
 var quotedURL = regexp.MustCompile(`[a-z+]+://[^\s"]+`)
 
 // call runs fn with the library's client for one recipient, and masks secrets in the error.
-func (s *service) call(to statement.Person, fn func(types.Service) error) (err error) {
+func (s *service) call(to statement.Person, fn func(libraryClient) error) (err error) {
 	defer func() {
-		// A panic in the library must not crash the broker. Its Zulip client panics on every failed connection.
+		// A panic in the library must not crash the broker.
 		if recover() != nil {
 			err = fmt.Errorf("the %s client failed without giving a reason: check the URL, and that the server is reachable", s.scheme)
 		} else if err != nil {
 			err = errors.New(s.secrets.Replace(quotedURL.ReplaceAllString(err.Error(), "URL")))
 		}
 	}()
-	made, err := new(router.ServiceRouter).Locate(strings.ReplaceAll(s.url, personMark, string(to)))
-	if err != nil {
+	client := libraryServices[s.scheme].newClient()
+	if err := initialize(client, strings.ReplaceAll(s.url, personMark, string(to))); err != nil {
 		return fmt.Errorf("check the URL against shoutrrr's manual: %w", err)
 	}
-	return fn(made)
+	return fn(client)
+}
+
+func initialize(client libraryClient, address string) error {
+	u, err := url.Parse(address)
+	if err == nil && strings.Contains(u.Scheme, "+") {
+		custom, isCustom := client.(types.CustomURLService)
+		if !isCustom {
+			return errors.New("this service has no scheme with a plus sign")
+		}
+		u, err = custom.GetServiceURLFromCustom(u)
+	}
+	if err == nil {
+		err = client.Initialize(u, nil)
+	}
+	client.SetHTTPClient(http.DefaultClient) // the library's own client refuses redirects that existing settings may rely on
+	return err
 }

@@ -24,7 +24,7 @@ type slackMessage struct {
 	UnfurlLinks bool         `json:"unfurl_links"`
 	UnfurlMedia bool         `json:"unfurl_media"`
 	Thread      string       `json:"thread_ts,omitempty"`
-	poseAs      `json:",inline"`
+	poseAs      `json:",embed"`
 }
 
 // poseAs holds the channel, sender name and icon for a Slack or Mattermost message. Any that is set overrides the

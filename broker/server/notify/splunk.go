@@ -2,10 +2,9 @@ package notify
 
 import (
 	"context"
+	"encoding/json/v2"
 	"net/http"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 )
 
 // splunk sends to Splunk's HTTP Event Collector. Events go to the token's default index, unless the URL has an index

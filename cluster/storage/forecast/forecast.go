@@ -2,13 +2,13 @@ package forecast
 
 import (
 	"context"
+	"encoding/json/v2"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/atomicfile"

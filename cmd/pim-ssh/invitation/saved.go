@@ -1,11 +1,10 @@
 package invitation
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"os"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -3,11 +3,10 @@ package playback
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/playback/screen"

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"os"
@@ -15,7 +16,6 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/recording"

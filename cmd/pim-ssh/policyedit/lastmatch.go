@@ -2,11 +2,10 @@ package policyedit
 
 import (
 	"crypto/sha256"
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"path/filepath"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"

@@ -1,14 +1,13 @@
 package term
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"reflect"
 	"runtime"
 	"strings"
 	"sync/atomic"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Options say how a Terminal prints and asks.

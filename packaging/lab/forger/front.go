@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
+	"encoding/json/v2"
 	"io"
 	"log"
 	"net"
@@ -17,7 +18,6 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/ed25519"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"net"
 	"sync"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/pam/uplink/link"

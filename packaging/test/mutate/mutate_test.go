@@ -49,7 +49,7 @@ func tinyModule(t *testing.T, paths ...string) options {
 	if err := os.CopyFS(o.top, os.DirFS("testdata/tiny")); err != nil {
 		t.Fatal(err)
 	}
-	write(t, o.top, "go.mod", "module tiny\n\ngo 1.26\n")
+	write(t, o.top, "go.mod", "module tiny\n\ngo 1.27\n")
 	write(t, o.top, usersFile, "door: hall\nlock: lock/locktest\n")
 	return o
 }

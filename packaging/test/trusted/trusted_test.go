@@ -45,7 +45,7 @@ func TestTheListsFollowFromReferences(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("go.mod", "module example\ngo 1.26\n")
+	write("go.mod", "module example\ngo 1.27\n")
 	for name, text := range example {
 		write("p/"+name, "package main\n"+text+"\n")
 	}

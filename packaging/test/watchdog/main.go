@@ -6,6 +6,7 @@ package main
 
 import (
 	"bufio"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"log"
@@ -16,8 +17,6 @@ import (
 	"strconv"
 	"syscall"
 	"time"
-
-	"github.com/go-json-experiment/json"
 )
 
 func main() {

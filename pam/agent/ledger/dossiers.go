@@ -2,8 +2,7 @@ package ledger
 
 import (
 	"bytes"
-
-	"github.com/go-json-experiment/json"
+	"encoding/json/v2"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/watch"

@@ -1,11 +1,10 @@
 package ledger
 
 import (
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"

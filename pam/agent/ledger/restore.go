@@ -1,11 +1,10 @@
 package ledger
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"maps"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"

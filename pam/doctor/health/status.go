@@ -1,12 +1,11 @@
 package health
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"

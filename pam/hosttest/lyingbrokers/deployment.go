@@ -3,6 +3,7 @@ package lyingbrokers
 import (
 	crand "crypto/rand"
 	"encoding/base64"
+	"encoding/json/v2"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
@@ -13,8 +14,6 @@ import (
 	"sync"
 	"testing/fstest"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"

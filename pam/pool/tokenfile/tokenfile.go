@@ -9,10 +9,10 @@ package tokenfile
 import (
 	"crypto/ed25519"
 	"encoding/hex"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"

@@ -3,11 +3,10 @@ package protocol
 import (
 	"bufio"
 	"encoding/binary"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"

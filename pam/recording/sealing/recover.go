@@ -2,13 +2,12 @@ package sealing
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
 )

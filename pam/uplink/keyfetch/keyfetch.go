@@ -10,12 +10,12 @@ package keyfetch
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/idtoken"

@@ -1,7 +1,7 @@
 package link
 
 import (
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"

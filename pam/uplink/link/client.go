@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"net"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"

@@ -2,11 +2,10 @@ package link
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"net"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 )

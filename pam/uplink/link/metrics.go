@@ -2,9 +2,8 @@ package link
 
 import (
 	"context"
+	"encoding/json/v2"
 	"time"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Endpoint is where the uplink serves the host's metrics.

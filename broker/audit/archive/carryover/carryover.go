@@ -3,10 +3,9 @@ package carryover
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"

@@ -1,10 +1,9 @@
 package carryover
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"strconv"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -11,7 +12,6 @@ import (
 	"time"
 
 	"github.com/aws/smithy-go/aws-http-auth/credentials"
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/text"
 )

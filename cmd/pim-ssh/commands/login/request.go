@@ -1,11 +1,11 @@
 package login
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"strings"
 
 	"github.com/coreos/go-oidc/v3/oidc"
-	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/oauth2"
 )
 

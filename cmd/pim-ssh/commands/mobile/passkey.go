@@ -5,12 +5,12 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/base64"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"net/http"
 
 	"github.com/boombuler/barcode/qr"
-	"github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"

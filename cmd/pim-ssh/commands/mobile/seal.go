@@ -4,13 +4,12 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"encoding/base64"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"

@@ -4,12 +4,12 @@ import (
 	"context"
 	"crypto/cipher"
 	"encoding/base64"
+	"encoding/json/v2"
 	"errors"
 	"log/slog"
 	"net/http"
 	"strings"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/sync/semaphore"
 
 	"pim-ssh/broker"

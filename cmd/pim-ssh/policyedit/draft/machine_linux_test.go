@@ -3,6 +3,7 @@ package draft
 import (
 	"crypto/ed25519"
 	"crypto/sha256"
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/goccy/go-yaml"
 	"golang.org/x/crypto/ssh"
 

@@ -3,13 +3,12 @@
 package company
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"os"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"

@@ -1,6 +1,7 @@
 package inprocess
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"

@@ -3,6 +3,7 @@ package inprocess
 import (
 	"crypto/ed25519"
 	"crypto/rand"
+	"encoding/json/v2"
 	"io"
 	"net"
 	"net/http"
@@ -11,7 +12,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"

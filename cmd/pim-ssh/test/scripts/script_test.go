@@ -3,6 +3,7 @@ package scripts
 import (
 	"bytes"
 	"crypto/ed25519"
+	"encoding/json/v2"
 	"errors"
 	"os"
 	"os/exec"
@@ -17,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/crypto/ssh"
 
