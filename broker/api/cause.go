@@ -28,8 +28,7 @@ func shortCause(cause error) string {
 	if asked, err := url.Parse(asking.URL); err == nil {
 		address = asked.Host
 	}
-	var dialling *net.OpError
-	if errors.As(why, &dialling) {
+	if dialling, ok := errors.AsType[*net.OpError](why); ok {
 		why = dialling.Err
 	}
 	return address + ": " + why.Error()

@@ -51,11 +51,9 @@ func (r *Reader) sign(method, pathAndQuery string, body []byte) (http.Header, er
 
 	now := r.Now()
 	read := statement.Read{
-		Head: statement.Head{
-			V: statement.Version, Kind: statement.KindRead, Deployment: r.Deployment, Policy: r.Policy(),
-			Person: r.Person,
-			Nonce:  hex.EncodeToString(nonce), Created: now, NotAfter: now + ReadLife,
-		},
+		V: statement.Version, Kind: statement.KindRead, Deployment: r.Deployment, Policy: r.Policy(),
+		Person: r.Person,
+		Nonce:  hex.EncodeToString(nonce), Created: now, NotAfter: now + ReadLife,
 		Method: method, PathAndQuery: pathAndQuery, BodySHA256: sha256.Sum256(body),
 	}
 	proof, err := statement.Sign(read, r.Signer)

@@ -101,7 +101,7 @@ func (d *Deployment) Certificate(dossier broker.Dossier, key ssh.Signer, edit fu
 	c := &ssh.Certificate{CertType: ssh.UserCert, Key: key.PublicKey(), Serial: 7, KeyId: "alice",
 		ValidPrincipals: []string{broker.StemOf(dossier.Request.Hash()).Principal()},
 		ValidAfter:      uint64(Now() - 1), ValidBefore: uint64(Now() + 3600),
-		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}}}
+		Extensions: map[string]string{"permit-pty": ""}}
 	if g, err := broker.Prove(d.Chain, dossier); err == nil {
 		c.ValidAfter = uint64(g.From)
 		c.ValidBefore = uint64(g.Until)

@@ -65,7 +65,7 @@ func (l *Log) addRequest(person statement.Person, role statement.RoleName, host 
 	command statement.Command) broker.Grant {
 	l.requests++
 	hosts := []statement.HostName{host}
-	proof := Unsigned(statement.Request{Head: statement.Head{Person: person, Nonce: strconv.Itoa(l.requests)}, Role: role,
+	proof := Unsigned(statement.Request{Person: person, Nonce: strconv.Itoa(l.requests), Role: role,
 		Hosts: hosts, Duration: 3600, Reason: why, Command: command})
 	stem := broker.StemOf(proof.Hash())
 	l.Add(&event.RequestFiled{Request: stem.Request(), Person: person, Role: role, Proof: proof,

@@ -229,7 +229,7 @@ func (m *hostMerge) putChanges() {
 			continue
 		}
 		m.store.ReplaceHost(name, &hoststore.Host{Keys: h.Keys, Enrolment: h.proof, Report: h.report, Removal: h.removal,
-			Summary: hoststore.Summary{Names: h.Names(), Pool: h.Token.Pool, Labels: h.tokenLabels, Removed: h.removal != nil}})
+			Names: h.Names(), Pool: h.Token.Pool, Labels: h.tokenLabels, Removed: h.removal != nil})
 		isChanged = true
 	}
 

@@ -105,8 +105,7 @@ func (s *State) announcedIsDue(now statement.Time) bool {
 // announcedIn returns the *policy.Announced in err, or nil. That error means that a revision is valid but must wait for
 // its delay.
 func announcedIn(err error) *policy.Announced {
-	var announced *policy.Announced
-	if errors.As(err, &announced) {
+	if announced, ok := errors.AsType[*policy.Announced](err); ok {
 		return announced
 	}
 	return nil

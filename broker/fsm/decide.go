@@ -337,8 +337,7 @@ func (t *transition) recordRefusal(o statement.Opened, p statement.Proof, err er
 	h := o.Body.Header()
 	event := &event.StatementRefused{Hash: o.Hash, Statement: h.Kind, Person: h.Person, Host: h.Host,
 		Why: t.reasonFor(err), Hint: t.hintFor(err), Checks: t.checks, Proof: p}
-	var refusal *broker.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*broker.Error](err); ok {
 		event.Error = refusal.Kind
 	}
 	t.events = nil

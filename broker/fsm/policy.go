@@ -35,8 +35,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 		next, err = t.chain.Adopt(p) // revisions that the deployment started with need no delay
 	}
 
-	var fork *policy.Fork
-	if errors.As(err, &fork) {
+	if fork, ok := errors.AsType[*policy.Fork](err); ok {
 		return t.refuseSecondRevision(fork, p)
 	}
 	if t.rules >= feature.Proposals && errors.Is(err, policy.ErrUnsigned) {

@@ -32,7 +32,7 @@ func (t *transition) recheckPools() {
 			continue
 		}
 		if _, err := hostverify.VerifyToken(t.chain, bodyOf[statement.Enrolment](h.Enrolment).Token); err != nil {
-			t.addEvent(&event.HostDropped{PoolHost: event.PoolHost{Host: h.Name, Identity: h.Identity}, Pool: h.Pool,
+			t.addEvent(&event.HostDropped{Host: h.Name, Identity: h.Identity, Pool: h.Pool,
 				Why: t.reasonFor(err)})
 		}
 	}

@@ -358,7 +358,7 @@ func (a *Coverage) isAbout(r *statement.Report) bool {
 }
 
 func gapIn(host statement.HostName, from, until statement.Time) Gap {
-	return Gap{Reason: verdict.Reason{Host: host, From: from, Until: until}}
+	return Gap{Host: host, From: from, Until: until}
 }
 
 func (a *Coverage) add(gap Gap, code verdict.Code, format string, args ...any) {

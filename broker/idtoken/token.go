@@ -43,8 +43,7 @@ func Parse(compact string) (Token, error) {
 	}
 
 	signed, err := jose.ParseSignedCompact(compact, algorithms)
-	var other *jose.ErrUnexpectedSignatureAlgorithm
-	if errors.As(err, &other) {
+	if other, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
 		return Token{}, fmt.Errorf("its algorithm is %.20q, but must be RS256 or ES256", string(other.Got))
 	}
 	if err != nil {

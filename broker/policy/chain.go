@@ -132,8 +132,7 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 // Advance, which brokers use, just refuses such a replacement as too late.
 func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
-	var late *lateReplacement
-	if errors.As(err, &late) {
+	if late, ok := errors.AsType[*lateReplacement](err); ok {
 		return Chain{}, fmt.Errorf("policy revision %d: %w", late.fork.Revision, late.fork)
 	}
 	return next, err

@@ -45,8 +45,7 @@ func Refusef(kind Kind, hint, format string, args ...any) *Error {
 
 // KindOf returns the kind of a refusal, and the zero Kind for any other error.
 func KindOf(err error) Kind {
-	var refused *Error
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*Error](err); ok {
 		return refused.Kind
 	}
 	return ""

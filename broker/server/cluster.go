@@ -299,7 +299,7 @@ func (s *Server) askPeer(ctx context.Context, chain policy.Chain, self api.PeerS
 	}
 	status, err := s.peers.Status(ctx, name, to, chain.Ref().Revision)
 	if broker.KindOf(err) == broker.Missing { // that broker is too old to have the status route
-		return peerAnswer{PeerStatus: api.PeerStatus{Name: name, Rules: 1, Version: "0"}, older: true}
+		return peerAnswer{Name: name, Rules: 1, Version: "0", older: true}
 	}
 	return peerAnswer{PeerStatus: status, err: err}
 }

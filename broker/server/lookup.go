@@ -27,9 +27,9 @@ func (s *Server) eventsFor(_ http.ResponseWriter, r *http.Request) (any, error) 
 	}
 	l := summary.Lookup{First: read("first"), End: read("end"), Keys: query.Get("keys") == "true",
 		Hosts: query.Get("hosts") == "true",
-		Question: summary.Question{Since: statement.Time(read("since")), Until: statement.Time(read("until")),
-			Person: statement.Person(person), Host: statement.HostName(query.Get("host")),
-			Role: statement.RoleName(query.Get("role")), ID: query.Get("id")}}
+		Since: statement.Time(read("since")), Until: statement.Time(read("until")),
+		Person: statement.Person(person), Host: statement.HostName(query.Get("host")),
+		Role: statement.RoleName(query.Get("role")), ID: query.Get("id")}
 	from := read("from")
 
 	if err = cmp.Or(err, s.openHistory(r, operatorOrAuditor)); err != nil {

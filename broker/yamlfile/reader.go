@@ -105,8 +105,7 @@ func (r *Reader) parseTokens() ast.Node {
 
 // reportLibraryError reports an error of the YAML library, without the excerpt of the file that it would print.
 func (r *Reader) reportLibraryError(prefix string, err error) {
-	var located yaml.Error
-	if !errors.As(err, &located) {
+	if located, ok := errors.AsType[yaml.Error](err); !ok {
 		r.ReportAt(Start, "%s%v", prefix, err)
 	} else if t := located.GetToken(); t == nil || t.Position == nil {
 		r.ReportAt(Start, "%s%s", prefix, located.GetMessage())

@@ -43,7 +43,7 @@ func draft(s Spec) (*ssh.Certificate, error) {
 		ValidPrincipals: []string{s.Principal},
 		ValidAfter:      uint64(s.From),
 		ValidBefore:     uint64(s.Until),
-		Permissions:     ssh.Permissions{Extensions: map[string]string{certs.PermitPTY: ""}},
+		Extensions:      map[string]string{certs.PermitPTY: ""},
 	}
 	for _, name := range s.Extensions {
 		cert.Extensions[name] = ""

@@ -59,8 +59,7 @@ func openFile(path string) (ssh.Signer, error) {
 
 func parse(path string, text []byte) (ssh.Signer, error) {
 	s, err := ssh.ParsePrivateKey(text)
-	var locked *ssh.PassphraseMissingError
-	if errors.As(err, &locked) {
+	if _, ok := errors.AsType[*ssh.PassphraseMissingError](err); ok {
 		return nil, fmt.Errorf("private key %s: has a passphrase: load it into an ssh-agent and write agent:SOCKET#SHA256:FINGERPRINT", path)
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ func (t *Transport) answerHeartbeat(rpc raft.RPC) bool {
 	if !is || !isHeartbeat(request) || request.Term != t.admission.Raft.Load().CurrentTerm() {
 		return false
 	}
-	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+	rpc.Respond(&raft.AppendEntriesResponse{ProtocolVersion: raft.ProtocolVersionMax,
 		Term: request.Term, Success: true}, nil)
 	select {
 	case t.heartbeats <- request:

@@ -64,7 +64,7 @@ func (t *Transport) Start() {
 // StartElection makes raft stand for election at once. It is for a node that is the only voter, and so need not wait
 // for a heartbeat timeout.
 func (t *Transport) StartElection() {
-	t.deliver(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
+	t.deliver(&raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax})
 }
 
 // ReleaseCandidate frees a stuck raft candidate by making it forget its leader, as if the leader had timed out. To do
@@ -73,7 +73,7 @@ func (t *Transport) StartElection() {
 // The heartbeat has no entries and carries the candidate's own term, so it changes neither the log nor the term. If a
 // leader has been elected in the meantime, that leader is simply elected again.
 func (t *Transport) ReleaseCandidate(term uint64) {
-	t.deliver(&raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+	t.deliver(&raft.AppendEntriesRequest{ProtocolVersion: raft.ProtocolVersionMax,
 		Term: term})
 }
 

@@ -82,7 +82,7 @@ func writeDestination(settingsFile, dropIns, name, url string, mentions map[stri
 	if url == "" {
 		return program.Usagef("the URL is empty")
 	}
-	address := notify.Destination{Endpoint: notify.Endpoint{Name: name, URL: url}, Mentions: mentions}
+	address := notify.Destination{Name: name, URL: url, Mentions: mentions}
 	if checked, _ := notify.Check([]notify.Destination{address}, nil, ""); checked[0].Err != nil {
 		return fmt.Errorf("nothing was changed: %w; for other kinds of destination, see broker.yaml(5)", checked[0].Err)
 	}

@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"pim-ssh/pam/doctor"
-	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/system"
 )
 
@@ -28,7 +27,7 @@ func tryEnforce(ctx context.Context, trialFlag string) doctor.Outcome {
 		err = json.Unmarshal(out, &outcome)
 	}
 	if err != nil {
-		return doctor.Outcome{Outcome: enforce.Outcome{Refusals: []doctor.Finding{doctor.Untried(err)}}}
+		return doctor.Outcome{Refusals: []doctor.Finding{doctor.Untried(err)}}
 	}
 	return outcome
 }

@@ -34,8 +34,7 @@ func printError(err error) {
 		return
 	}
 	fmt.Fprintln(os.Stderr, "pim-hostd:", err)
-	var refusal *enforce.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*enforce.Error](err); ok {
 		fmt.Fprintln(os.Stderr, "  try:", refusal.Next)
 		printAccept(os.Stderr, refusal.Finding)
 	} else if refused, is := errors.AsType[*broker.Error](err); is && refused.Hint != "" {

@@ -225,7 +225,7 @@ func (h Host) checkSSHD(ctx context.Context) error {
 // Observe puts the host into observe mode. It removes all configuration for enforcement, and installs only the PAM
 // lines that call our module. In this mode the module allows everything.
 func Observe(ctx context.Context, platform configfiles.Platform) error {
-	h := Host{Plan: configfiles.Plan{Platform: platform}}
+	h := Host{Platform: platform}
 	if err := h.undo(ctx); err != nil {
 		return err
 	}
@@ -260,7 +260,7 @@ func (h Host) undo(ctx context.Context) error {
 // module, because a stack with a missing module refuses everybody. It is idempotent. Active grants continue until
 // systemd's timers end them.
 func Release(ctx context.Context, platform configfiles.Platform) error {
-	h := Host{Plan: configfiles.Plan{Platform: platform}}
+	h := Host{Platform: platform}
 	if err := h.undo(ctx); err != nil {
 		return err
 	}

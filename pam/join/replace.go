@@ -123,8 +123,8 @@ func (m *Machine) enrolInPool(ctx context.Context, in Invitation, r Replacement)
 		return err
 	}
 	member := pool.Machine{
-		Settings: pool.Settings{Name: in.Pool, Chain: m.AgentDir.Path("chain"), Key: m.AgentDir.Path("key"),
-			Address: r.Address, KeyType: m.KeyType},
+		Name: in.Pool, Chain: m.AgentDir.Path("chain"), Key: m.AgentDir.Path("key"),
+		Address: r.Address, KeyType: m.KeyType,
 		AgentDir: m.AgentDir, Uplink: m.Uplink, Broker: cmp.Or(m.Broker, in.Line.Address), ID: m.ID, HostKeys: m.HostKeys,
 		Hostname: r.Hostname, Addresses: r.Addresses, Clock: m.Clock, Random: m.Random, Log: m.Log,
 		Start: func(context.Context) error { return nil },

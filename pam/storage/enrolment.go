@@ -95,7 +95,7 @@ type savedEnrolment struct {
 // putEnrolment saves an enrolment and its policy.
 func (s *AgentDir) putEnrolment(e Enrolment) error {
 	secret := base64.StdEncoding.EncodeToString(e.Secret.Seed())
-	file := savedEnrolment{TokenFile: TokenFile{Token: e.Token, Secret: secret}}
+	file := savedEnrolment{Token: e.Token, Secret: secret}
 	if e.Chain.IsLong() {
 		file.Policy = e.Chain.Ref()
 		if err := s.Put(policy.Save(e.Chain), enrolledHistory); err != nil {

@@ -56,7 +56,7 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 		return Stat{}, fmt.Errorf("/proc/%d/stat is truncated", pid)
 	}
 
-	s := Stat{Process: Process{PID: pid}, Name: string(data[open+1 : end]), IsStopped: fields[0] == "T"}
+	s := Stat{PID: pid, Name: string(data[open+1 : end]), IsStopped: fields[0] == "T"}
 	var errs [5]error
 	s.Parent, errs[0] = strconv.Atoi(fields[4-state])
 	s.Session, errs[1] = strconv.Atoi(fields[6-state])

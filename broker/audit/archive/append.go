@@ -58,7 +58,7 @@ func (a *Archive) begin(auditLog audit.Source, signed audit.Signed, size uint64,
 		return writer{}, Period{}, fmt.Errorf("a period cannot span the events %d to %d", before.Size, size)
 	}
 	return writer{a, tiles.Cached(auditLog, audit.Width), signed.LogHead, sums{}}, Period{Format: format, Deployment: a.chain.Deployment(),
-		Number: before.Number + 1, First: before.Size, Lost: isLost, LogHead: statement.LogHead{Size: size},
+		Number: before.Number + 1, First: before.Size, Lost: isLost, Size: size,
 		Checkpoint: string(signed.Text)}, nil
 }
 

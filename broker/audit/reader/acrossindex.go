@@ -99,7 +99,7 @@ func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, erro
 		return true, nil
 	}
 	if l.ID != "" {
-		own, err := x.later(summary.Lookup{Question: summary.Question{ID: l.ID}}, x.auditLog.dropped.Size)
+		own, err := x.later(summary.Lookup{ID: l.ID}, x.auditLog.dropped.Size)
 		if err != nil || len(own) == 0 {
 			return true, err
 		}

@@ -125,8 +125,8 @@ func (g *GrantReports) ReadLargeEnd(ctx context.Context) *UnverifiedEnd {
 // verifyEnd works out which hosts have really confirmed the grant's end, by comparing the broker's claim with the
 // hosts' verified reports.
 func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End {
-	end := End{EarlyEnd: api.EarlyEnd{Grant: g.id, Person: g.grant.Person, Role: g.grant.Role, Phase: claim.Phase,
-		State: api.EndUnconfirmed, Until: max(claim.Until, g.grant.Until), EndedOn: g.endedOn()}}
+	end := End{Grant: g.id, Person: g.grant.Person, Role: g.grant.Role, Phase: claim.Phase,
+		State: api.EndUnconfirmed, Until: max(claim.Until, g.grant.Until), EndedOn: g.endedOn()}
 
 	isListed := map[statement.HostName]bool{}
 	isConfirmed := map[statement.HostName]bool{}

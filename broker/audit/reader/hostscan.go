@@ -82,7 +82,7 @@ func (s *Selection) scanByIndex(scan *hostScan) error {
 		return err
 	}
 
-	p, err := s.planFor(summary.Lookup{Question: summary.Question{Host: scan.host, Since: scan.since}, First: first, End: size})
+	p, err := s.planFor(summary.Lookup{Host: scan.host, Since: scan.since, First: first, End: size})
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 		return found, nil
 	}
 
-	found, isWhole, err := m.selection.outline(summary.Lookup{Question: summary.Question{Host: host}}, 0)
+	found, isWhole, err := m.selection.outline(summary.Lookup{Host: host}, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -268,7 +268,7 @@ func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error
 		return h.Verdict, nil
 	}
 
-	s := Selection{Question: summary.Question{ID: h.ID}}
+	s := Selection{ID: h.ID}
 	answer := Answer{}
 	err := s.Open(ctx, l)
 	if err == nil {

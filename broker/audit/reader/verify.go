@@ -55,8 +55,7 @@ func (v *Result) count(found verifylog.Verified) {
 
 func (v *Result) blame(err error) {
 	v.Why = err.Error()
-	var wrong *tiles.Fault
-	if errors.As(err, &wrong) {
+	if wrong, ok := errors.AsType[*tiles.Fault](err); ok {
 		v.Where = wrong.Where
 		v.Why = wrong.Why
 		if wrong.Index != tiles.NoIndex {

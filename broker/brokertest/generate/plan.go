@@ -117,7 +117,7 @@ type entry struct {
 
 func entriesOf(role policy.Role) (entries []entry) {
 	for _, name := range role.Eligible {
-		entries = append(entries, entry{Eligibility: policy.Eligibility{Who: name}})
+		entries = append(entries, entry{Who: name})
 	}
 	for i, e := range slices.Concat(role.Dated, role.Active) {
 		entries = append(entries, entry{e, i >= len(role.Dated)})

@@ -76,7 +76,7 @@ func (s *Store) importLegacy() {
 }
 
 func (s *Store) importHost(names []string, proofs string) {
-	host := Host{Summary: Summary{Names: names}, IsImported: true}
+	host := Host{Names: names, IsImported: true}
 	for line := range strings.Lines(proofs) {
 		proof, _ := statement.ParseProof([]byte(line))
 		switch body := summary.Body[statement.Enrolment](proof); body.Kind {

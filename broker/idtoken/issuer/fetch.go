@@ -99,8 +99,7 @@ func get(ctx context.Context, from policy.KeySource, clientFor clientFunc) ([]by
 	}
 
 	response, err := client.Do(request)
-	var withAddress *url.Error
-	if errors.As(err, &withAddress) {
+	if withAddress, ok := errors.AsType[*url.Error](err); ok {
 		err = withAddress.Err // strip the URL from the error, because the caller adds it
 	}
 	if err != nil {

@@ -67,8 +67,7 @@ func Unseal(sealed []byte, broker ed25519.PrivateKey) (Seed, error) {
 		return Seed{}, fmt.Errorf("cannot decrypt the TOTP secret: %w", err)
 	}
 	in, err := age.Decrypt(bytes.NewReader(sealed), identity)
-	var foreign *age.NoIdentityMatchError
-	if errors.As(err, &foreign) {
+	if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 		return Seed{}, ErrForeign
 	}
 	if err != nil {

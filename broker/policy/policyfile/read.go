@@ -87,7 +87,7 @@ type reader struct {
 	notes Errors
 }
 
-func newReader(name string) *reader { return &reader{Reader: yamlfile.Reader{Name: name}} }
+func newReader(name string) *reader { return &reader{Name: name} }
 
 // note tells the user how an ambiguous value was interpreted.
 func (r *reader) note(n ast.Node, format string, args ...any) {

@@ -36,7 +36,7 @@ var receivers = map[string]func(SIEMExport, *poster) sender{"": newLines, "splun
 	"opensearch": newBulk, "loki": newLoki, "datadog": newDatadog}
 
 func (f SIEMExport) route(dir credentials) (route, error) {
-	r := route{filter: filter{topics: []string{everything}, severity: policy.Info}, batch: siemBatch}
+	r := route{topics: []string{everything}, severity: policy.Info, batch: siemBatch}
 	address, err := f.url(dir)
 	if err := cmp.Or(err, f.check(address)); err != nil {
 		return r, err

@@ -65,8 +65,8 @@ func (f SelectionFlags) Selection(env *cli.Env) (*reader.Selection, error) {
 		return nil, cli.Usage("use one host name, as shown by pim-ssh host list", "--host: %v", err)
 	}
 
-	return &reader.Selection{NoIndex: f.noIndex, Question: summary.Question{Since: since, Until: until,
-		Person: cli.TypedUser(f.Person), Host: statement.HostName(host), Role: statement.RoleName(f.Role)}}, nil
+	return &reader.Selection{NoIndex: f.noIndex, Since: since, Until: until,
+		Person: cli.TypedUser(f.Person), Host: statement.HostName(host), Role: statement.RoleName(f.Role)}, nil
 }
 
 // Open returns the selection, opened on the brokers' audit logs or, if dir is set, on the copy in that directory.

@@ -29,7 +29,7 @@ func archivedSubjects(ctx context.Context, c *cli.Connection, brokers *api.Clien
 	}
 
 	c.Term.Info("the brokers do not know the subject of %s, so searching the archive; to skip this, use --subject", of)
-	events := reader.Selection{Question: summary.Question{Person: of}}
+	events := reader.Selection{Person: of}
 	logs, err := auditlog.Connect(ctx, c)
 	if err == nil {
 		err = events.Open(ctx, logs)

@@ -133,8 +133,7 @@ func ExitCode(err error) int {
 // Cause returns the error to show to the user, which is usually err itself. If err wraps an ssh-agent's refusal to
 // sign, Cause returns just that refusal, because the outer error would wrongly suggest that no broker is reachable.
 func Cause(err error) error {
-	var refused *keys.AgentRefusal
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*keys.AgentRefusal](err); ok {
 		return Denied(refused.Hint(), "%v", refused)
 	}
 	return err
@@ -182,8 +181,7 @@ func (e *Env) showWayIn() {
 
 // separate splits joined errors, or a policy file's list of errors, so that each can be printed on its own line.
 func separate(err error) []error {
-	var mistakes policyfile.Errors
-	if errors.As(err, &mistakes) {
+	if mistakes, ok := errors.AsType[policyfile.Errors](err); ok {
 		each := make([]error, len(mistakes))
 		for i, mistake := range mistakes {
 			each[i] = mistake

@@ -96,7 +96,7 @@ func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
 	}
 
 	if report.What != "" {
-		host.setReported(broker.Readiness{LastReport: broker.LastReport{At: report.At, Items: len(report.Items)},
+		host.setReported(broker.Readiness{At: report.At, Items: len(report.Items),
 			Mode: report.Mode, Version: report.Version}, c.Policy().V)
 		host.setFindings(hoststate.State{Mode: report.Mode, Findings: host.Refusals, More: len(report.Items)},
 			report)

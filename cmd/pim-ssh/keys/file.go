@@ -89,8 +89,7 @@ func (f *File) decrypt() error {
 	}
 
 	signer, err := ssh.ParsePrivateKey(data)
-	var locked *ssh.PassphraseMissingError
-	if errors.As(err, &locked) {
+	if _, ok := errors.AsType[*ssh.PassphraseMissingError](err); ok {
 		signer, err = f.askPassphrase(data)
 	}
 	if err != nil {

@@ -39,7 +39,7 @@ type heading struct {
 
 func newHeading(a *accesscheck.Access, rec *accesscheck.Recording) *heading {
 	h := &heading{Grant: a.ID, Person: a.Who, Host: rec.Host, Session: rec.Session, Service: rec.Service,
-		Account: rec.Account, Recording: rec.ID, Began: rec.Began, Begin: recording.Begin{Command: rec.Command}}
+		Account: rec.Account, Recording: rec.ID, Began: rec.Began, Command: rec.Command}
 	if a.Grant != nil {
 		h.Role = a.Grant.Role
 	}

@@ -47,8 +47,7 @@ type decisionJSON struct {
 
 // DecideByID finds a request, and calls Decide with the confirmation prompt of pim-ssh approve and deny.
 func DecideByID(ctx context.Context, c *cli.Connection, id string, flags DecisionInput) error {
-	var malformed *broker.Error
-	if errors.As(client.CheckID(id), &malformed) {
+	if malformed, ok := errors.AsType[*broker.Error](client.CheckID(id)); ok {
 		malformed.Hint = "pim-ssh inbox"
 		return malformed
 	}

@@ -119,7 +119,7 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 			out.Unverified = append(out.Unverified, d.Person)
 			continue
 		}
-		one := signedDecisionJSON{DecisionView: api.DecisionView{Person: d.Person, Verdict: d.Verdict, Reason: d.Reason, At: d.Created}}
+		one := signedDecisionJSON{Person: d.Person, Verdict: d.Verdict, Reason: d.Reason, At: d.Created}
 		if d.Signer.ByPasskey() {
 			one.Passkey = d.Signer.Key.Fingerprint()
 		}

@@ -13,7 +13,7 @@ func (d *driver) runCommand(h *host) {
 	const length = 40 * time.Second
 	r := pick(d, slices.DeleteFunc(slices.Clone(roles), func(r role) bool { return r.login == "" })...)
 	u := use{host: h, users: []string{pick(d, "alice", "alice", pick(d, leavers...))}, marker: d.newName("mark"), status: pick(d, 0, 0, 3)}
-	g := &grant{role: role{name: r.name, login: r.login}, user: u.users[0], hosts: []string{h.name},
+	g := &grant{name: r.name, login: r.login, user: u.users[0], hosts: []string{h.name},
 		command: fmt.Sprintf("echo %s; exit %d", u.marker, u.status)}
 	run := fmt.Sprintf("run %s@%s --role %s --for %s --why %s", g.login, h.name, g.name, length, d.newName("task"))
 

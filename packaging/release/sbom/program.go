@@ -29,8 +29,8 @@ func readProgram(path string) (program, error) {
 		return program{}, err
 	}
 
-	p := program{component: component{Type: "application", Name: filepath.Base(path),
-		Hashes: []hash{{"SHA-256", fmt.Sprintf("%x", sha256.Sum256(content))}}}}
+	p := program{Type: "application", Name: filepath.Base(path),
+		Hashes: []hash{{"SHA-256", fmt.Sprintf("%x", sha256.Sum256(content))}}}
 	var platform string
 	if bytes.HasPrefix(content, []byte(elf.ELFMAG)) {
 		if platform, err = p.addELF(content); err != nil {

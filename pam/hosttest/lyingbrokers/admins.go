@@ -265,7 +265,7 @@ func blockOneOf(whom string, signers func(*request) []generate.Actor) *action {
 			return false
 		}
 		signer := generate.Pick(s.rand, listed...)
-		b := block{of: signer.Person, KeyStatement: watch.KeyStatement{Key: signer.Key.Public}}
+		b := block{of: signer.Person, Key: signer.Key.Public}
 		s.brokers.blocks = append(s.brokers.blocks, s.signBlock(b, s.signer.Operator()))
 		return true
 	})

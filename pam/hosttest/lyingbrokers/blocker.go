@@ -3,7 +3,6 @@ package lyingbrokers
 import (
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/watch"
 )
 
 var addBlocker = revision("add a blocker", func(_ *simulation, doc *policy.Document, _ *request) {
@@ -18,7 +17,7 @@ var blockAsBlocker = onRequest("blocker: blocks the key of a signer", func(s *si
 	if !s.signer.Chain.Current().HoldsKeyOrPasskey(signer.Person, signer.Key.Public) {
 		return false
 	}
-	b := block{of: signer.Person, KeyStatement: watch.KeyStatement{Key: signer.Key.Public}}
+	b := block{of: signer.Person, Key: signer.Key.Public}
 	s.brokers.blocks = append(s.brokers.blocks, s.signBlock(b, s.signer.User(generate.Blocker)))
 	return true
 })

@@ -207,7 +207,7 @@ var falseUnblocks = []*action{
 	}),
 	falseUnblock("that names another user", func(_ *simulation, b *block, _ *generate.Actor) { b.of = "walt" }),
 	falseUnblock("by a blocked key", func(s *simulation, _ *block, by *generate.Actor) {
-		own := block{of: by.Person, KeyStatement: watch.KeyStatement{Key: by.Key.Public}}
+		own := block{of: by.Person, Key: by.Key.Public}
 		s.sendBlock(s.signBlock(own, s.signer.Operator()))
 	}),
 }

@@ -94,7 +94,7 @@ func (s *simulation) forgeLogin(l *login) {
 func (s *simulation) certificate(l login) (kind, blob string) {
 	cert := &ssh.Certificate{Key: generate.KeyFor(l.key).Signer().PublicKey(), CertType: ssh.UserCert,
 		ValidPrincipals: []string{l.stem.Principal()}, ValidAfter: uint64(s.wall()), ValidBefore: uint64(s.wall()) + 1,
-		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}}}
+		Extensions: map[string]string{"permit-pty": ""}}
 	if l.extension != "" {
 		cert.Extensions["permit-"+l.extension] = ""
 	}

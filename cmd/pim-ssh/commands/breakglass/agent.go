@@ -181,8 +181,7 @@ func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	}
 
 	private, err := ssh.ParseRawPrivateKey(data)
-	var locked *ssh.PassphraseMissingError
-	if errors.As(err, &locked) {
+	if _, ok := errors.AsType[*ssh.PassphraseMissingError](err); ok {
 		private, err = a.decrypt(ctx, name, data)
 	}
 	if err == nil {

@@ -92,7 +92,7 @@ func (o options) readSignedPolicy(ctx context.Context) (_ []byte, err error) {
 func joinByKey(ctx context.Context, env *cli.Env, o options, data []byte) error {
 	typed := cli.Settings{Person: o.user, Key: o.key}
 	if len(o.recoveryKeys) > 0 {
-		return invitation.Recover(ctx, env, data, typed, cli.EditFlags{SignFlags: cli.SignFlags{Yes: o.yes}, CustodianKeys: o.recoveryKeys})
+		return invitation.Recover(ctx, env, data, typed, cli.EditFlags{Yes: o.yes, CustodianKeys: o.recoveryKeys})
 	}
 
 	_, isAddress := cutAddress(o.file)

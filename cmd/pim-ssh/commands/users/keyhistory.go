@@ -28,7 +28,7 @@ func describeKeys(ctx context.Context, c *cli.Connection, d userview.Description
 	defer cancel()
 
 	used := map[statement.Key]statement.Time{}
-	events := reader.Selection{Question: summary.Question{Person: d.User, Since: c.Clock().Add(-usePeriod)}}
+	events := reader.Selection{Person: d.User, Since: c.Clock().Add(-usePeriod)}
 	err := auditlog.OpenWith(ctx, c, &events)
 	if err == nil {
 		var checked verdict.Verdict

@@ -44,7 +44,7 @@ type anchored struct {
 // openAccess opens the audit log, and selects the events of the grant or break-glass session whose ID is in the URL's
 // "id" parameter.
 func openAccess(ctx context.Context, c *cli.Connection, query url.Values) (*reader.Selection, error) {
-	s := &reader.Selection{Question: summary.Question{ID: query.Get("id")}}
+	s := &reader.Selection{ID: query.Get("id")}
 	if s.ID == "" {
 		return nil, cli.Missing("", "the URL does not specify a grant")
 	}

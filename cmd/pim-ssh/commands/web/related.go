@@ -43,7 +43,7 @@ func (s *server) readRelated(ctx context.Context, c *cli.Connection, of subject)
 		Grants: fewOf(lists.Keep(now.Grants.Summaries, of.concerns), "access?"+filter),
 		Alerts: fewOf(lists.Keep(now.Alerts, of.isAbout), "alerts?q="+url.QueryEscape(of.name)), Sees: visibleGrants(c)}
 	r.Unconfirmed = lists.Keep(now.Unconfirmed, func(end unconfirmedEnd) bool {
-		ended := requestview.Summary{Sentence: requestview.Sentence{Who: end.Person}, Role: end.Role}
+		ended := requestview.Summary{Who: end.Person, Role: end.Role}
 		for _, host := range end.Unconfirmed {
 			ended.Hosts = append(ended.Hosts, host.Host)
 		}

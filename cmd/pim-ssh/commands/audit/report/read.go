@@ -15,7 +15,7 @@ import (
 )
 
 func (p *period) selection() reader.Selection {
-	return reader.Selection{Question: summary.Question{Since: max(1, p.since.Add(-leadIn)), Until: p.until}, AnswerSince: p.since,
+	return reader.Selection{Since: max(1, p.since.Add(-leadIn)), Until: p.until, AnswerSince: p.since,
 		Late: true, NoCommands: true}
 }
 
