@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -123,13 +122,16 @@ func TestSourceIsHeldToItsConnections(t *testing.T) {
 	s.must(tls.Client(last, config).Handshake())
 }
 
-// Many short headers cost most. The server asks for the body once it holds them all.
+// The request has as many headers as net/http allows, and they fill the size limit. The server asks for the body once it
+// holds them all.
 func TestAllConnectionsFitIntoMemory(t *testing.T) {
 	s := newSerialSite(t, nil)
 	request := fmt.Sprintf("POST /sign-in HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-www-form-urlencoded\r\n"+
 		"Content-Length: %d\r\nExpect: 100-continue\r\n", brokertest.Page.Host(), maxBody)
-	for n := int64(0); len(request) < maxHeader+4000; n++ {
-		request += strconv.FormatInt(n, 36) + ":\n"
+	count := http.DefaultMaxHeaderValueCount - 4 // the request has four already
+	width := (maxHeader+4000-len(request))/count - len(":\n")
+	for n := range count {
+		request += fmt.Sprintf("%0*d:\n", width, n)
 	}
 	used := func() int64 {
 		var m runtime.MemStats
