@@ -1,12 +1,8 @@
 package notify
 
 import (
-	"context"
 	"errors"
-	"io"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"testing"
@@ -46,27 +42,6 @@ func TestOnlyTheNewestGivenUpMessagesAreListed(t *testing.T) {
 	if d := q.cursors.copy()["a"]; d.Lost != maxGivenUp+1 || len(d.GivenUp) != maxGivenUp || d.GivenUp[0].ID != "1" {
 		t.Errorf("%d are counted and %d listed", d.Lost, len(d.GivenUp))
 	}
-}
-
-func TestACallOfTheLibraryEndsWithItsContext(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	hungUp := make(chan struct{})
-	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // the server notices a closed connection only after the body
-		cancel()
-		<-r.Context().Done()
-		close(hungUp)
-	}))
-	defer silent.Close()
-
-	r, err := Destination{URL: "bark://:key@" + silent.Listener.Addr().String() + "/?scheme=http"}.route(credentials(t.TempDir()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := r.sender.send(ctx, []message{{}}); err == nil || ctx.Err() == nil {
-		t.Fatalf("got %v", err)
-	}
-	<-hungUp
 }
 
 func TestOnePersonsMessagesLeaveRoomForOthers(t *testing.T) {

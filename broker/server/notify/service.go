@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/googlechat"
@@ -90,8 +92,8 @@ func (s *service) send(ctx context.Context, batch []message) (int, error) {
 	return len(p.notes), nil
 }
 
-// quotedURL matches URLs in the shoutrrr library's error messages, so that they can be removed. The library puts our
-// secrets into those URLs, in altered forms that our usual masking would not recognise.
+// quotedURL matches URLs in the shoutrrr library's error messages, so that they can be removed. They may hold our
+// secrets, in altered forms that our usual masking would not recognise.
 var quotedURL = regexp.MustCompile(`[a-z+]+://[^\s"]+`)
 
 // call runs fn with the library's client for one recipient, and masks secrets in the error.
@@ -100,29 +102,52 @@ func (s *service) call(to statement.Person, fn func(libraryClient) error) (err e
 		// A panic in the library must not crash the broker.
 		if recover() != nil {
 			err = fmt.Errorf("the %s client failed without giving a reason: check the URL, and that the server is reachable", s.scheme)
+		} else if errors.Is(err, context.DeadlineExceeded) {
+			err = errors.New("no answer in time")
 		} else if err != nil {
 			err = errors.New(s.secrets.Replace(quotedURL.ReplaceAllString(err.Error(), "URL")))
 		}
 	}()
 	client := libraryServices[s.scheme].newClient()
-	if err := initialize(client, strings.ReplaceAll(s.url, personMark, string(to))); err != nil {
-		return fmt.Errorf("check the URL against shoutrrr's manual: %w", err)
+	if s.initialize(client, to) != nil { // the library's error may quote a secret in lower case, which masking would miss
+		return fmt.Errorf("the URL is not valid for %s: check it against shoutrrr's manual", s.scheme)
 	}
+	client.SetHTTPClient(http.DefaultClient) // the library's own client refuses redirects that existing settings may rely on
 	return fn(client)
 }
 
-func initialize(client libraryClient, address string) error {
-	u, err := url.Parse(address)
-	if err == nil && strings.Contains(u.Scheme, "+") {
+func (s *service) initialize(client libraryClient, to statement.Person) error {
+	u, err := url.Parse(strings.ReplaceAll(s.url, personMark, string(to)))
+	if err != nil {
+		return err
+	}
+	query := u.Query()
+	maps.DeleteFunc(query, s.ignores)
+	u.RawQuery = query.Encode()
+
+	if u.Scheme != s.scheme {
 		custom, isCustom := client.(types.CustomURLService)
 		if !isCustom {
-			return errors.New("this service has no scheme with a plus sign")
+			return errors.ErrUnsupported
 		}
-		u, err = custom.GetServiceURLFromCustom(u)
+		if u, err = custom.GetServiceURLFromCustom(u); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = client.Initialize(u, nil)
+	return client.Initialize(u, nil)
+}
+
+// ignores reports whether a URL option had no effect in shoutrrr 0.13, whose format we have released. Newer versions
+// would refuse such an option, or obey it.
+func (s *service) ignores(option string, values []string) bool {
+	switch s.scheme {
+	case "notifiarr":
+		return !slices.Contains([]string{"apikey", "name", "channel", "thumbnail", "image", "color"}, strings.ToLower(option))
+	case "pushover":
+		priority, _ := strconv.Atoi(values[0])
+		return strings.EqualFold(option, "priority") && (priority < -2 || priority > 1)
+	case "zulip":
+		return option != "stream" && option != "topic"
 	}
-	client.SetHTTPClient(http.DefaultClient) // the library's own client refuses redirects that existing settings may rely on
-	return err
+	return s.scheme == "rocketchat"
 }
