@@ -82,7 +82,11 @@ func flagsOf(cmd *cobra.Command, global bool) *pflag.FlagSet {
 	chosen := pflag.NewFlagSet(cmd.Name(), pflag.ContinueOnError)
 	add := func(flag *pflag.Flag) {
 		if isGlobal := cmd.Root().PersistentFlags().Lookup(flag.Name) == flag; isGlobal == global && flag.Name != "help" {
-			chosen.AddFlag(flag)
+			shown := *flag
+			if flag.Value.Type() == "bool" {
+				shown.Value = struct{ pflag.Value }{flag.Value} // hides IsBoolFlag, for which pflag appends [=true|false]
+			}
+			chosen.AddFlag(&shown)
 		}
 	}
 	cmd.LocalFlags().VisitAll(add)
