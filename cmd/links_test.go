@@ -145,7 +145,7 @@ var (
 
 func parseMarkdown(source []byte) markdown {
 	m := markdown{anchors: map[string]bool{}}
-	document := parser.New(parser.WithExtensions(extension.TableParser)).Parse(source)
+	document := parser.New(parser.WithExtensions(extension.NewTableParser())).Parse(source)
 	var visit func(ast.Node)
 	visit = func(node ast.Node) {
 		switch n := node.(type) {

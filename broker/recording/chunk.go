@@ -81,6 +81,7 @@ func Seal(h Header, events []byte, recipients []policy.Recipient, host ssh.Signe
 func encrypt(events []byte, recipients []policy.Recipient) ([]byte, error) {
 	var to []age.Recipient
 	for _, r := range recipients {
+		//lint:ignore SA1019 The released format of recordings uses X25519.
 		recipient, err := age.ParseX25519Recipient(string(r))
 		if err != nil {
 			return nil, err

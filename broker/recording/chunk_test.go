@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 func must[T any](value T, err error) T {
@@ -25,7 +26,7 @@ func must[T any](value T, err error) T {
 
 var (
 	host   = must(ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))))
-	frank  = must(age.GenerateX25519Identity())
+	frank  = must(signtest.NewAgeIdentity())
 	header = Header{Host: "db1", Session: "s-1", Service: "sshd", Account: "root", Began: 1, Until: 2, Number: 1,
 		Recording: statement.RecordingID(strings.Repeat("a", 26))}
 	events = []Event{NewEvent(0, Begin{Command: "cat \xff"}), {KindOutput, time.Second, []byte("a secret\xff")}}
@@ -44,7 +45,7 @@ func TestOnlyARecipientReadsAPiece(t *testing.T) {
 	if diff := cmp.Diff(events, must(p.Events(frank))); diff != "" {
 		t.Error(diff)
 	}
-	_, err := p.Events(must(age.GenerateX25519Identity()))
+	_, err := p.Events(must(signtest.NewAgeIdentity()))
 	if _, isOthers := errors.AsType[*age.NoIdentityMatchError](err); !isOthers || bytes.Contains(p.Sealed, []byte("secret")) {
 		t.Errorf("another key: %v", err)
 	}

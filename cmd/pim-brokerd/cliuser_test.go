@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/test/testcache"
 )
 
@@ -88,7 +88,7 @@ func (d *cliUser) file(name string) string { return filepath.Join(d.dir, name) }
 // ageKey generates a key as age-keygen does. It returns the path of the private key's file, and the public key.
 func (d *cliUser) ageKey() (file, public string) {
 	d.t.Helper()
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	if err != nil {
 		d.t.Fatal(err)
 	}

@@ -6,10 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
-
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -24,7 +23,7 @@ type recordedHost struct {
 // applied it to /etc.
 func (h recordedHost) setRecord(t *testing.T, record policy.Record) {
 	t.Helper()
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,8 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
-
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )
@@ -49,7 +48,7 @@ func (s fullLab) wantRecovered(t *testing.T, recovered time.Time) {
 	}
 	s.pim(t, "erin", "return", grant).Want(t, 0)
 	s.pim(t, "frank", "audit", "verify").Want(t, 0)
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
-
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )
@@ -83,7 +82,7 @@ func (r *lostCluster) openSession(t *testing.T, marker string) {
 // makeBackupKey gives dave a key for backups, as age-keygen does.
 func (r *lostCluster) makeBackupKey(t *testing.T) {
 	t.Helper()
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

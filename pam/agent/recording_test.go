@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
@@ -17,6 +16,7 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest"
@@ -26,7 +26,7 @@ import (
 
 // recordDBAdmin returns a policy edit that sets the recording mode of db-admin, with a new recipient for recordings.
 func recordDBAdmin(t *testing.T, record policy.Record) func(*policy.Document) {
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

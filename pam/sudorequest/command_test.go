@@ -16,13 +16,13 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/hosttest"
@@ -49,7 +49,7 @@ func must(t *testing.T, err error) {
 
 func newCommandHost(t *testing.T, record policy.Record, text string) *commandHost {
 	t.Helper()
-	reader, err := age.GenerateX25519Identity()
+	reader, err := signtest.NewAgeIdentity()
 	must(t, err)
 	s := newServerHost(t, func(doc *policy.Document) {
 		doc.V = policy.Version

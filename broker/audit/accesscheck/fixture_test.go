@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 func must[T any](value T, err error) T {
@@ -27,7 +28,7 @@ func must[T any](value T, err error) T {
 }
 
 var (
-	frank     = must(age.GenerateX25519Identity())
+	frank     = must(signtest.NewAgeIdentity())
 	recipient = policy.Recipient(frank.Recipient().String())
 	firstID   = statement.RecordingID(strings.Repeat("a", 26))
 )

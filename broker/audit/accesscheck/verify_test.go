@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 type storyCase struct {
@@ -506,7 +507,7 @@ func TestABreakGlassEntryIsVerifiedByItsReports(t *testing.T) {
 func TestRemarksHaveNumbersTimesAndRecipients(t *testing.T) {
 	s := newStory(t)
 	dropChunks(2, 3)(s)
-	s.identities = []age.Identity{must(age.GenerateX25519Identity())}
+	s.identities = []age.Identity{must(signtest.NewAgeIdentity())}
 	want := []string{
 		fmt.Sprintf("chunks 2 to 3 (between %s and %s) are missing", s.at(20), s.at(50)),
 		fmt.Sprintf("chunks 1 to 5 (between %s and %s) are encrypted for other keys: the recipients at that time were %s", s.at(10), s.at(60), recipient),

@@ -256,6 +256,7 @@ func damaged(err error) error {
 func ParseKeys(texts []string) ([]age.Recipient, error) {
 	var keys []age.Recipient
 	for _, text := range texts {
+		//lint:ignore SA1019 Users have X25519 backup keys.
 		found, err := age.ParseRecipients(strings.NewReader(text + "\n"))
 		if strings.HasPrefix(strings.ToUpper(text), "AGE-SECRET-KEY") {
 			return nil, errors.New("this is a secret key: use its public key instead, which age-keygen -y prints")

@@ -10,13 +10,15 @@ import (
 	"testing"
 
 	"filippo.io/age"
+
+	"pim-ssh/broker/statement/signtest"
 )
 
 const canary = "INC-42 replica lag on the customers' ledger"
 
 func newKey(t *testing.T) *age.X25519Identity {
 	t.Helper()
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

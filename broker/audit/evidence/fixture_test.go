@@ -13,7 +13,6 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"filippo.io/age"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
@@ -26,6 +25,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 func must[T any](value T, err error) T {
@@ -35,7 +35,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-var recipient = policy.Recipient(must(age.GenerateX25519Identity()).Recipient().String())
+var recipient = policy.Recipient(must(signtest.NewAgeIdentity()).Recipient().String())
 
 // story is an audit log in which alice has a recorded login on db1, while erin runs a command there under another grant.
 type story struct {

@@ -5,20 +5,19 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/broker/summary"
 )
 
 // keepRecordings adopts a revision that keeps recordings for the given number of days.
 func (h *signedHistory) keepRecordings(days statement.Seconds) {
 	signed := h.SignPolicy(h.NextPolicy(func(doc *policy.Document) {
-		recipient := policy.Recipient(must(age.GenerateX25519Identity()).Recipient().String())
+		recipient := policy.Recipient(must(signtest.NewAgeIdentity()).Recipient().String())
 		doc.V = 5
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: days * statement.Day}
 	}), "dave")

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/broker/summary"
 	"pim-ssh/pam/pool/tokenfile"
 )
@@ -84,7 +85,7 @@ func (l *decidedLog) file(p statement.Proof, at statement.Time) error {
 const poolHost = "app-1"
 
 func newScenario(t *testing.T, seed uint64) *scenario {
-	identity := must(age.GenerateX25519Identity())
+	identity := must(signtest.NewAgeIdentity())
 	poolKey := brokertest.Key(t)
 	s := &scenario{decided: decidedLog{state: fsm.NewState()}, identity: identity, chunks: chunkStore{}, signed: map[string]statement.Report{}}
 	s.signedHistory = newEmptyHistory(t, seed, func(doc *policy.Document) {

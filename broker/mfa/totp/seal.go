@@ -29,6 +29,7 @@ func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
 
 	var to []age.Recipient
 	for _, key := range brokers {
+		//lint:ignore SA1019 Brokers' identities are Ed25519 keys.
 		recipient, err := agessh.NewEd25519Recipient(key.Public())
 		if err != nil {
 			return nil, fmt.Errorf("cannot encrypt the TOTP secret for %s: %w", key.Fingerprint(), err)

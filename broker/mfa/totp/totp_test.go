@@ -180,6 +180,7 @@ func TestMalformedSeedIsRefused(t *testing.T) {
 
 func encrypt(t *testing.T, key statement.Key, plain string) []byte {
 	t.Helper()
+	//lint:ignore SA1019 Brokers' identities are Ed25519 keys.
 	recipient, err := agessh.NewEd25519Recipient(key.Public())
 	if err != nil {
 		t.Fatal(err)

@@ -74,6 +74,7 @@ func parseRecipient(s string) (policy.Recipient, error) {
 		return "", errors.New("this recipient is a secret key: create a new key with pim-ssh audit keygen, and list " +
 			"its public key")
 	}
+	//lint:ignore SA1019 The released format of recordings uses X25519.
 	recipient, err := age.ParseX25519Recipient(s)
 	if err != nil {
 		return "", errors.New("a recipient must be a complete age X25519 public key (age1…), as printed by pim-ssh " +

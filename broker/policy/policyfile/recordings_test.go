@@ -6,10 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
-
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 func TestABadRecipientIsRefusedAndNotRepeated(t *testing.T) {
@@ -17,7 +16,7 @@ func TestABadRecipientIsRefusedAndNotRepeated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	identity, err := age.GenerateX25519Identity()
+	identity, err := signtest.NewAgeIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 // WriteAgeKey creates an age key, and returns its public half. It never replaces a file: recordings or backups may
 // depend on the key in it.
 func WriteAgeKey(path string) (policy.Recipient, error) {
+	//lint:ignore SA1019 The released format of recordings uses X25519.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", err

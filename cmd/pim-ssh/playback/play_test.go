@@ -19,6 +19,7 @@ import (
 
 	"pim-ssh/broker/audit/accesscheck"
 	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -58,7 +59,7 @@ func readIdentities(file, passphrase string) ([]age.Identity, error) {
 }
 
 func TestAnIdentityIsReadAsPeopleSaveIt(t *testing.T) {
-	identity := must(age.GenerateX25519Identity())
+	identity := must(signtest.NewAgeIdentity())
 	key := identity.String()
 	for name, file := range map[string]string{
 		"plain":             key,
@@ -84,8 +85,8 @@ func TestAnIdentityIsReadAsPeopleSaveIt(t *testing.T) {
 }
 
 func TestAPieceThatARecipientCannotOpenIsNoWrongKey(t *testing.T) {
-	listed := must(age.GenerateX25519Identity())
-	other := must(age.GenerateX25519Identity())
+	listed := must(signtest.NewAgeIdentity())
+	other := must(signtest.NewAgeIdentity())
 	locked := accesscheck.Remark{Kind: accesscheck.Unreadable, Recipients: []string{listed.Recipient().String()}}
 	o := otherKeys{pieces: 2}
 	if o.add(locked, []age.Identity{other, listed}) || o.add(accesscheck.Remark{Kind: accesscheck.Unreadable}, []age.Identity{other}) {
@@ -97,7 +98,7 @@ func TestAPieceThatARecipientCannotOpenIsNoWrongKey(t *testing.T) {
 }
 
 func FuzzIdentities(f *testing.F) {
-	f.Add([]byte("# a\r\n" + must(age.GenerateX25519Identity()).String()))
+	f.Add([]byte("# a\r\n" + must(signtest.NewAgeIdentity()).String()))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if all, err := parseIdentities("f", data); (err == nil) == (len(all) == 0) {
 			t.Errorf("%d keys: %v", len(all), err)

@@ -62,7 +62,7 @@ func newDeployment(t testing.TB, edit func(*policy.Document)) *deployment {
 	d := &deployment{dir: t.TempDir(), address: net.IPv4(127, random[0]|1, random[1], random[2]&^1|2).String(),
 		passkey: browsertest.NewPasskey(t, mobileHost), hosts: map[statement.HostName]*host{}}
 	var err error
-	d.recipient, err = age.GenerateX25519Identity()
+	d.recipient, err = signtest.NewAgeIdentity()
 	must(t, err)
 	ca, caSigner := brokertest.PrivateKey(t)
 	log, logSigner := brokertest.PrivateKey(t)

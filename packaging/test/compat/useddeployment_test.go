@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // usedDeployment is a deployment with requests in every state.
@@ -181,7 +181,7 @@ func (l *usedDeployment) awaitEvent(b build, what, kind string) {
 // ageKey generates an age key pair, as age-keygen would, and saves it in dave's home directory.
 func (l *usedDeployment) ageKey() {
 	l.t.Helper()
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	must(l.t, err)
 	l.age = l.users["dave"].file("age.key")
 	write(l.t, l.age, key.String()+"\n")

@@ -96,6 +96,7 @@ func (s *Sealer) checkStart(grant broker.GrantID) error {
 		return errors.New("pim-hostd could not create the socket for recorders")
 	}
 	for _, r := range s.recipients() {
+		//lint:ignore SA1019 The released format of recordings uses X25519.
 		if _, err := age.ParseX25519Recipient(string(r)); err != nil {
 			return fmt.Errorf("a recipient in the policy is not a valid age key: %w", err)
 		}

@@ -28,6 +28,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/broker/watch"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/agent"
@@ -82,7 +83,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-var frank = must(age.GenerateX25519Identity())
+var frank = must(signtest.NewAgeIdentity())
 
 func recordingsFor(reader *age.X25519Identity) *policy.Recordings {
 	return &policy.Recordings{Recipients: []policy.Recipient{policy.Recipient(reader.Recipient().String())}, Keep: statement.Day}

@@ -13,14 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
-
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
@@ -156,7 +155,7 @@ func TestARecordingKeepsItsGrantUnderAnExtension(t *testing.T) {
 
 func TestARevisionChangesTheRecipientsOfTheNextPiece(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordRequired)
-	gwen := must(age.GenerateX25519Identity())
+	gwen := must(signtest.NewAgeIdentity())
 	sender := r.record("sh")
 	h.print(sender, "old ")
 	h.step()

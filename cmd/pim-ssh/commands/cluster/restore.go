@@ -319,6 +319,7 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 
 	var to []age.Recipient
 	for _, name := range r.brokers() {
+		//lint:ignore SA1019 Brokers' identities are SSH keys.
 		recipient, err := agessh.ParseRecipient(string(r.Policy().Brokers[name].Identity))
 		if err != nil {
 			return cli.Invalid("", "cannot encrypt to the key of broker %s: %v", name, err)

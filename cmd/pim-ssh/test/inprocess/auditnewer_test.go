@@ -10,12 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
-
 	"pim-ssh/broker/audit/evidence"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
 )
 
@@ -69,7 +68,7 @@ func TestReadersAskForAnUpgradeIfBrokersReportNewerRules(t *testing.T) {
 	g.rules = event.Rules + 1
 	wantTooOld(t, g.frank, 1, "audit", "grants", "--person", "alice")
 
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	g.must(err)
 	wantTooOld(t, g.user("dave"), 1, "cluster", "backup", filepath.Join(t.TempDir(), "backup"), "--to", key.Recipient().String())
 }

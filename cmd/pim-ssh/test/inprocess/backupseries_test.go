@@ -7,10 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
-
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 func TestBackupsAddToTheOneBefore(t *testing.T) {
@@ -19,7 +18,7 @@ func TestBackupsAddToTheOneBefore(t *testing.T) {
 	b := three.newAuditLog()
 	dir := t.TempDir()
 	identity := filepath.Join(dave.Dir, "age.key")
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	three.must(err)
 	three.must(os.WriteFile(identity, []byte(key.String()+"\n"), 0o600))
 	publish := func(b *auditLog) {
@@ -74,7 +73,7 @@ func TestBackupsAddToTheOneBefore(t *testing.T) {
 	three.must(os.Remove(filepath.Join(dir, "0001-000002.age")))
 	restore(1, "part 0001-000002.age: it is missing", dir)
 	want(0, "no longer needed for a restore: 2 older parts, 0001-000001.age to 0001-000003.age", backUp...)
-	other, err := age.GenerateX25519Identity()
+	other, err := signtest.NewAgeIdentity()
 	three.must(err)
 	want(0, "started series 3: the encryption keys have changed", append(backUp, "--to", other.Recipient().String())...)
 	restore(0, fmt.Sprintf(`"events":%d,`, len(b.leaves)), dir)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
 	"filippo.io/age/agessh"
 
 	"pim-ssh/broker/audit"
@@ -19,13 +18,14 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
 )
 
 // backup writes the log to dir as an encrypted backup. It returns the paths of the backup and of its age key.
 func (b *auditLog) backup(dir string, head []byte) (file, identity string) {
 	b.t.Helper()
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	b.must(err)
 	file = filepath.Join(dir, "backup")
 	identity = filepath.Join(dir, "age.key")
@@ -326,7 +326,7 @@ func TestBackupUsesASoundRecord(t *testing.T) {
 	for name, log := range map[string]*auditLog{"b1": honest, "b2": forged, "b3": honest} {
 		log.publish(three.dirs[name], three.logs[name])
 	}
-	key, err := age.GenerateX25519Identity()
+	key, err := signtest.NewAgeIdentity()
 	three.must(err)
 	dave := three.user("dave")
 	path := filepath.Join(dave.Dir, "backup")
