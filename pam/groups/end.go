@@ -79,6 +79,9 @@ func (r *Memberships) KillCommand(m Membership) []string {
 // processes that it killed.
 func (r *Memberships) KillOutsideUnits(m Membership) (killed []system.Stat) {
 	for _, p := range carriers(m) {
+		if uid, err := system.RealUID(p); err == nil && uid == 0 {
+			continue // a daemon that acts for the account, as sshd does while it reads authorized_keys
+		}
 		held, err := unix.PidfdOpen(p, 0)
 		if err != nil {
 			continue // the process has exited

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/system"
 )
 
@@ -128,7 +130,7 @@ func TestAMemberWhoseParentIsInAUnitIsSpared(t *testing.T) {
 	must(t, outside.Make())
 	must(t, unit.Make())
 	m := www
-	m.UID = uint32(1_900_000_000 + 2*os.Getpid())
+	m.UID = 1_700_000_000 + rand.Uint32N(100_000_000) // a repeated run must not find this one's zombies
 
 	shell := exec.Command("sh", "-c", `sh -c 'sleep 600 & echo $$ $!; wait'; sleep 600`)
 	shell.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: m.UID, Gid: 61133}}
@@ -144,5 +146,19 @@ func TestAMemberWhoseParentIsInAUnitIsSpared(t *testing.T) {
 	}
 	if got := newMachine(t).KillOutsideUnits(m); len(got) != 1 || got[0].PID != grandchild {
 		t.Errorf("killed %+v, want only %d", got, grandchild)
+	}
+}
+
+// While sshd reads authorized_keys, it has the account's groups and effective uid, but its real uid is still root's.
+func TestADaemonThatActsForAMemberIsSpared(t *testing.T) {
+	m := www
+	m.UID = uint32(1_800_000_000 + os.Getpid()) // not the uid of other tests, whose processes may still be exiting
+	daemon := exec.CommandContext(t.Context(), "setpriv", "--euid", fmt.Sprint(m.UID), "--groups", "61133", "sleep", "600")
+	must(t, daemon.Start())
+	t.Cleanup(func() { _ = daemon.Wait() })
+	wait.For(t, "the daemon to have the group", func() bool { return m.carries(daemon.Process.Pid) })
+
+	if got := newMachine(t).KillOutsideUnits(m); len(got) > 0 {
+		t.Errorf("killed %+v", got)
 	}
 }
