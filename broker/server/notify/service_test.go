@@ -87,3 +87,22 @@ func TestACallOfTheLibraryEndsWithItsContext(t *testing.T) {
 	}
 	<-hungUp
 }
+
+func TestTheLibraryStillFollowsARedirectToAnotherHost(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if port, isFirst := strings.CutPrefix(r.Host, "127.0.0.1"); isFirst {
+			http.Redirect(w, r, "http://localhost"+port+r.URL.Path, http.StatusTemporaryRedirect)
+			return
+		}
+		_, _ = io.WriteString(w, `{"code":200}`)
+	}))
+	defer server.Close()
+
+	s, err := librarySender(t, "bark://:key@"+server.Listener.Addr().String()+"/?scheme=http")
+	if err == nil {
+		_, err = s.send(t.Context(), []message{{}})
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}
