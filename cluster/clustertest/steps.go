@@ -210,8 +210,8 @@ func (c *Cluster) Followers() []statement.BrokerName {
 	return slices.DeleteFunc(c.Members(), func(name statement.BrokerName) bool { return name == leader })
 }
 
-// Propose submits a request to a broker. The request is refused because no host is enrolled, which logs exactly one
-// event.
+// Propose adds exactly one event to the audit log. It sends a request to a broker, which refuses it because no host is
+// enrolled.
 func (c *Cluster) Propose(at statement.BrokerName) error {
 	c.Deployment.T.Helper()
 	return c.proposeAt(at, c.Deployment.SignRequest("alice", "web-deploy", "web1", 60, c.Deployment.Keys["alice"], nil))

@@ -43,7 +43,7 @@ func checkReinstalledBroker(t *testing.T, l *labtest.Lab) {
 }
 
 // checkRepeatedSetup checks that `pim-brokerd setup` can be repeated with other addresses, and that it changes nothing
-// if the port is in use. b1 must have only the package.
+// if the port is in use. The broker's package must be installed on b1, but not yet set up.
 func checkRepeatedSetup(t *testing.T, l *labtest.Lab) {
 	wantOnB1(t, l, "systemd-run --socket-property=ListenStream=8443 true; pim-brokerd setup --address b1:8443", 1, "already in use")
 	wantOnB1(t, l, "test ! -e /etc/pim-ssh/broker.yaml; test ! -e /var/lib/pim-ssh/broker/name", 0, "")

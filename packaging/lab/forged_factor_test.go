@@ -275,9 +275,9 @@ func (a attempt) plain(role statement.RoleName) broker.Dossier {
 	return grantProofOf(r, a.approveAsBob(r))
 }
 
-// factorForgeries is the control for the table of that name. It checks that such roles do work when their requirements
-// are met.
-func (g *attackedHost) factorForgeries(t *testing.T) {
+// checkFactorRolesWork checks that the roles in factorForgeries give access when their requirements are met. That shows
+// that the forgeries are refused for the right reason.
+func (g *attackedHost) checkFactorRolesWork(t *testing.T) {
 	a := attempt{g, g.attacker(), brokertest.Key(t)}
 	shown := map[string]broker.Dossier{}
 	since := g.journalEnd(t)

@@ -33,7 +33,7 @@ func TestForgedAccess(t *testing.T) {
 		t.Run("that calls no broker", func(t *testing.T) {
 			t.Parallel()
 			t.Run("statements", spooled.statements)
-			t.Run("what opens where those were refused", spooled.factorForgeries)
+			t.Run("what opens where those were refused", spooled.checkFactorRolesWork)
 			t.Run("windows", spooled.windows)
 			t.Run("certificates", spooled.certificates)
 		})

@@ -39,8 +39,8 @@ func newGuideReader(t *testing.T, l *labtest.Lab) *guideReader {
 	return r
 }
 
-// examples maps each example id in the guides to a pattern for real ones. When a guide shows an example in a command's
-// output, the real value replaces it in later commands.
+// examples maps each example ID in the guides to a pattern that matches real IDs. If a guide shows an example ID in a
+// command's output, the test reads the real ID from that output and uses it in later commands.
 var examples = map[string]string{
 	"r-7k2mq":         `r-[a-z2-7]{5,}`,
 	"r-4xw6d":         `r-[a-z2-7]{5,}`,

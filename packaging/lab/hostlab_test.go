@@ -88,7 +88,7 @@ const hybridHost = "h11"
 
 var pool = newPool(append([]string{hybridHost}, poolHosts...), "--hybrid", hybridHost)
 
-// newPool returns a pool of the given hosts, which must be all hosts of its lab. flags are passed to `lab up`.
+// newPool returns a pool of hosts. The list must name every host in the pool's lab. flags are passed to `lab up`.
 func newPool(hosts []string, flags ...string) *hostPool {
 	p := &hostPool{free: hosts, saved: map[string]bool{},
 		flags: append([]string{"--idle", "--brokers", "0", "--hosts", fmt.Sprint(len(hosts))}, flags...)}

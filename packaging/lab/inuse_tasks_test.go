@@ -146,7 +146,7 @@ var tasks = []task{
 // onlyWithSudoRS is the value of task.differs for a task that differs with sudo-rs, but not with classic sudo.
 const onlyWithSudoRS = "`sudoedit`"
 
-// repair is a task that starts a daemon, which is still running when the task is done.
+// A repair is an administrator's task that starts a daemon and leaves it running.
 type repair struct {
 	in, line string
 	works    string // a shell command that succeeds while the daemon is working

@@ -39,7 +39,8 @@ func (c *load) partitions(t *testing.T, draw *mathrand.Rand) {
 	t.Run("the leader's network comes and goes", func(t *testing.T) { c.flapNetwork(t, draw, c.leader(t), 1) })
 }
 
-// leaderChanges holds the number of leaders so far, according to the brokers' journals, and the newest term.
+// leaderChanges is what the brokers' journals say about elections: how often a broker became leader, and the newest
+// Raft term.
 type leaderChanges struct {
 	leaders int
 	term    uint64

@@ -42,8 +42,8 @@ func (s fullLab) rootHasNoNetwork(t *testing.T) {
 	for _, unit := range []string{"pim-hostd", "pim-hostd-holes", "pim-hostd-doctor", "pim-hostd-surface"} {
 		s.awaitSuccess(t, "db1", "root", "grep -q 'Address family not supported' /run/tried-"+unit)
 	}
-	// With a host name in ListenAddress, the check needs the network, because `sshd -T` may resolve the name through
-	// DNS.
+	// If ListenAddress has a host name, `sshd -T` may need DNS. So pim-hostd-holes, the unit that runs it, gets the
+	// network, but the agent still does not.
 	root("echo ListenAddress db1 >/etc/ssh/sshd_config.d/name.conf; systemctl restart pim-hostd")
 	s.awaitSuccess(t, "db1", "root", "grep -q connected /run/tried-pim-hostd-holes && ! grep -q connected /run/tried-pim-hostd")
 	root("rm -r /etc/ssh/sshd_config.d/name.conf /run/systemd/system/pim-hostd*.service.d; systemctl daemon-reload")

@@ -43,9 +43,8 @@ func (p *Policy) namesakes(a actor) (users []string) {
 	return users
 }
 
-// mayCountTwice reports whether an approver might be one human acting under two names, such as the SSO user alice@corp
-// and the policy's user alice. That matters if the other name is the requester's, or belongs to one of the role's
-// approvers.
+// mayCountTwice reports whether an approver may be the requester, or another of the role's approvers, under a second
+// name. For example, the SSO user alice@corp may be the policy's user alice.
 func (r request) mayCountTwice(by actor) bool {
 	var approvers []string
 	for _, part := range r.role.parts() {

@@ -29,8 +29,8 @@ func Pool(name statement.PoolName, change func(*policy.Pool)) Edit {
 }
 
 // Selecting lists three edits that each make the role db-admin select more hosts. The first widens the role to all
-// hosts. The other two give the label tier=db to the pool "app" and to the host db1, which must both start with
-// tier=web.
+// hosts. The other two change the label of the pool "app" and of the host db1 to tier=db. The test must first give both
+// the label tier=web.
 var Selecting = []Edit{
 	Role(func(r *policy.Role) { r.Hosts = policy.Selector{Any: true} }),
 	Pool("app", func(p *policy.Pool) { p.Labels = map[string]string{"tier": "db"} }),

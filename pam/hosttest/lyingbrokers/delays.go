@@ -77,9 +77,9 @@ var (
 		})}
 )
 
-// waitForDelay makes an action that lets time pass while the newest revision is waiting to take effect. The part
-// callback computes how long to wait from the revision's delay. The action is skipped unless that revision has a delay
-// and directly follows the host's current revision.
+// waitForDelay returns an action that advances the clock by part(delay), where delay is the newest revision's delay.
+// howMuch describes that time in the trace. The action is skipped unless that revision has a delay and directly follows
+// the host's current revision.
 func waitForDelay(howMuch string, part func(delay statement.Seconds) statement.Seconds) *action {
 	return &action{"time: " + howMuch + " passes", func(s *simulation, _ step) bool {
 		if len(s.brokers.revisions) == 0 {
