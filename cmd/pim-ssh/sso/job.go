@@ -55,7 +55,7 @@ func (j Job) signIn(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
-	made, saveKey, err := jobKey(c, keyFile, machines)
+	made, saveKey, err := jobKey(ctx, c, keyFile, machines)
 	if err != nil {
 		return err
 	}
@@ -84,9 +84,12 @@ func (j Job) signIn(ctx context.Context, c *cli.Connection) error {
 
 // jobKey returns the key that an earlier step of this CI job used, or else a new key. Brokers let only the key that
 // made a request cancel it, so with a new key the job's last step could not clean up.
-func jobKey(c *cli.Connection, path string, machines []statement.Person) (_ client.SignIn, save func() error, _ error) {
+func jobKey(ctx context.Context, c *cli.Connection, path string, machines []statement.Person) (_ client.SignIn, save func() error, _ error) {
 	if last, isOwn := earlierStep(c); isOwn && slices.Contains(machines, last.Machine) {
-		return client.SignIn{Key: last.Key, KeyName: last.KeyName}, func() error { return nil }, nil
+		// That step may have been killed after it saved its login, but before it saved the key.
+		if _, err := c.Keys("").Find(ctx, last.KeyName, []statement.Key{last.Key}); err == nil {
+			return client.SignIn{Key: last.Key, KeyName: last.KeyName}, func() error { return nil }, nil
+		}
 	}
 	return newKey(c, path)
 }

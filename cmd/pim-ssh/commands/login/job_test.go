@@ -54,6 +54,33 @@ func TestEachJobSignsInWithANewKeyAsTheMachineOfItsClaims(t *testing.T) {
 	}
 }
 
+// A step that is killed after it saved the login, but before it saved the key, leaves no key or an earlier job's key.
+func TestStepCanBeRepeatedIfItsKeyWasNotSaved(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(path string, earlier []byte) error{
+		"no key":               func(path string, _ []byte) error { return os.Remove(path) },
+		"an earlier job's key": func(path string, earlier []byte) error { return os.WriteFile(path, earlier, 0o600) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newComputer(t, nil)
+			c.job(sso.Job{}, nil).want(0)
+			path, err := c.env().StatePath(sso.JobKeyFile)
+			c.must(err)
+			earlier, err := os.ReadFile(path)
+			c.must(err)
+			c.job(sso.Job{}, nil).want(0)
+			c.must(lose(path, earlier))
+
+			repeated, err := sso.Job{ChainFile: c.chain, Role: "db-admin"}.SignIn(t.Context(), c.env())
+			c.must(err)
+			if _, err := repeated.Keys("").Find(t.Context(), path, []statement.Key{c.signedIn().Key}); err != nil {
+				t.Errorf("the repeated step cannot sign with the key of its login: %v", err)
+			}
+		})
+	}
+}
+
 func TestJobTakesItsTokenFromACommand(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
