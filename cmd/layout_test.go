@@ -116,7 +116,7 @@ var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/broker
 	"pam/hosttest/mounttest", "pam/hosttest/enroltest", "broker/brokertest/model",
 	"pam/hosttest/lyingbrokers", "pam/hosttest/ostest", "broker/brokertest/soak", "cmd/internal/hinttest",
 	"broker/audit/archive/store/s3test", "packaging/test/wait", "cluster/nodetest", "broker/server/servertest", "packaging/lab/witness",
-	"packaging/lab/pagerdutytest", "cmd/pim-ssh/test/clitest"}
+	"packaging/lab/pagerdutytest", "cmd/pim-ssh/test/clitest", "packaging/test/ports"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}

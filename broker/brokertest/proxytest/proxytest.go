@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/packaging/test/ports"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -44,13 +45,12 @@ func Start(t testing.TB, settings ...string) Proxy {
 		}
 	}
 
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := ports.Reserve()
 	check(err)
-	address := free.Addr().(*net.TCPAddr)
-	check(free.Close())
+	address := net.JoinHostPort("127.0.0.1", port)
 
 	dir := t.TempDir()
-	config := fmt.Sprintf("Listen 127.0.0.1\nPort %d\nTimeout 600\nBasicAuth pim %s\n%s\n", address.Port, Password,
+	config := fmt.Sprintf("Listen 127.0.0.1\nPort %s\nTimeout 600\nBasicAuth pim %s\n%s\n", port, Password,
 		strings.Join(settings, "\n"))
 	check(os.WriteFile(filepath.Join(dir, "config"), []byte(config), 0o600))
 	check(os.WriteFile(filepath.Join(dir, "hosts"), []byte("127.0.0.1 "+hiddenName+"\n"), 0o600))
@@ -65,11 +65,11 @@ func Start(t testing.TB, settings ...string) Proxy {
 	t.Cleanup(stop)
 
 	check(wait.Retry(time.Minute, func() error {
-		conn, err := net.Dial("tcp", address.String())
+		conn, err := net.Dial("tcp", address)
 		if err == nil {
 			conn.Close()
 		}
 		return err
 	}))
-	return Proxy{Address: address.String(), URL: fmt.Sprintf("http://pim:%s@%s", Password, address), Stop: stop}
+	return Proxy{Address: address, URL: fmt.Sprintf("http://pim:%s@%s", Password, address), Stop: stop}
 }

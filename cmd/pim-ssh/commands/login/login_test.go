@@ -3,7 +3,6 @@ package login
 import (
 	"context"
 	"encoding/pem"
-	"fmt"
 	"net"
 	"net/url"
 	"os"
@@ -22,6 +21,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/sso"
+	"pim-ssh/packaging/test/ports"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -280,14 +280,14 @@ func TestBrowserIsToldOfARefusal(t *testing.T) {
 	}
 }
 
-// It runs alone, so that no other test takes the port between two logins.
 func TestCtrlCEndsLoginAndFreesItsPort(t *testing.T) {
 	c := newComputer(t, nil)
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := ports.Reserve()
 	c.must(err)
-	port := fmt.Sprint(free.Addr().(*net.TCPAddr).Port)
+	other, err := net.Listen("tcp", "127.0.0.1:"+port)
+	c.must(err)
 	c.login(c.chain, "--port", port).want(1, "cannot listen for the browser")
-	free.Close()
+	other.Close()
 	ctx, interrupt := context.WithCancelCause(t.Context())
 	_, ended := c.startLogin(ctx, "--port", port)
 	interrupt(cli.ErrInterrupted)

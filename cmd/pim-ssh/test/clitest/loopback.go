@@ -44,14 +44,3 @@ func DialLoopback(ctx context.Context, network, address string) (net.Conn, error
 	}
 	return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(found[0], port))
 }
-
-// FreePort returns a TCP port on loopback that was free a moment ago. Another program may take it before the caller does.
-func FreePort() (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer listener.Close()
-	_, port, err := net.SplitHostPort(listener.Addr().String())
-	return port, err
-}

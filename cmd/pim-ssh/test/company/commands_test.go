@@ -23,6 +23,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/commands"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
+	"pim-ssh/packaging/test/ports"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -331,14 +332,12 @@ func (pc *computer) request(line string) (p *process, id string) {
 	return p, id
 }
 
-// logIn runs an SSO login on a free port, because other simulations may use the default ones. It retries, since another
-// program can take the port first.
+// logIn runs an SSO login on its own port, because other simulations may use the default ones. It retries until the
+// login succeeds.
 func (pc *computer) logIn(line string) {
-	pc.c.await("the SSO login fails", func() error {
-		port, err := clitest.FreePort()
-		pc.c.must(err)
-		return pc.try("%s --port %s", line, port).err()
-	})
+	port, err := ports.Reserve()
+	pc.c.must(err)
+	pc.c.await("the SSO login fails", func() error { return pc.try("%s --port %s", line, port).err() })
 }
 
 // decodeLines decodes the output of a command with --json.

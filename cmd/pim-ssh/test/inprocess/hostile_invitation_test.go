@@ -27,6 +27,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
+	"pim-ssh/packaging/test/ports"
 	"pim-ssh/packaging/test/testcache"
 )
 
@@ -48,12 +49,13 @@ func startProxiedBroker(t *testing.T) *proxiedBroker {
 	t.Helper()
 	dir := t.TempDir()
 	p := &proxiedBroker{t: t, policyFile: filepath.Join(dir, "policy.yaml"), dave: clitest.NewUser(t, t.TempDir())}
-	stop := p.runBroker("dev", "--dir", dir)
+	publicPort, err := ports.Reserve()
+	p.must(err)
+	stop := p.runBroker("dev", "--dir", dir, "--listen", "127.0.0.1:"+publicPort)
 	p.must(clitest.WaitFor(func() bool { return clitest.Exists(filepath.Join(dir, "ready")) }))
 	p.want(p.dave, 0, "", "join", filepath.Join(dir, "chain"), "--key", filepath.Join(dir, "keys", "dave"))
 	stop()
 
-	var err error
 	p.chain, err = client.ReadChain(p.read(filepath.Join(dir, "chain")))
 	p.must(err)
 	identity, err := ssh.ParseRawPrivateKey(p.read(filepath.Join(dir, "broker", "identity")))
@@ -61,7 +63,7 @@ func startProxiedBroker(t *testing.T) *proxiedBroker {
 	p.identity = *identity.(*ed25519.PrivateKey)
 	listener, err := net.Listen("tcp", p.chain.Current().Brokers["dev"].Address)
 	p.must(err)
-	port, err := clitest.FreePort()
+	port, err := ports.Reserve()
 	p.must(err)
 	config := filepath.Join(dir, "broker.yaml")
 	p.must(os.WriteFile(config, fmt.Appendf(nil, "dir: %s/broker\nlisten: 127.0.0.1:%s\n", dir, port), 0o600))

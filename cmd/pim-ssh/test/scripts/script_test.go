@@ -26,6 +26,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/commands"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
+	"pim-ssh/packaging/test/ports"
 	"pim-ssh/packaging/test/testcache"
 )
 
@@ -300,8 +301,10 @@ func (s *script) broker(ts *testscript.TestScript, _ bool, args []string) {
 	dir := filepath.Join(s.work, "dev")
 	ts.Check(os.MkdirAll(dir, 0o700))
 	os.Remove(filepath.Join(dir, "ready"))
+	listen, err := ports.Reserve() // a broker that is started again listens on its first port
+	ts.Check(err)
 	var output bytes.Buffer
-	s.dev = exec.Command(program, "dev", "--dir", dir)
+	s.dev = exec.Command(program, "dev", "--dir", dir, "--listen", "127.0.0.1:"+listen)
 	s.dev.Env = append(os.Environ(), crashLogVariable+"="+ts.Getenv(crashLogVariable))
 	s.dev.Stdout = &output
 	s.dev.Stderr = &output
@@ -378,7 +381,7 @@ func interrupt(ts *testscript.TestScript, _ bool, _ []string) {
 
 // port implements "port VARIABLE". It sets VARIABLE to a free TCP port.
 func port(ts *testscript.TestScript, _ bool, args []string) {
-	free, err := clitest.FreePort()
+	free, err := ports.Reserve()
 	ts.Check(err)
 	ts.Setenv(args[0], free)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"pim-ssh/cmd/pim-ssh/test/clitest"
+	"pim-ssh/packaging/test/ports"
 )
 
 // sshd implements the command "sshd". It uses no PAM module or agent; the lab tests those.
@@ -25,7 +26,7 @@ func (s *script) sshd(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Check(os.WriteFile(principals, []byte("pim-g-"+args[1][len(args[1])-26:]+"\n"), 0o600))
 		return
 	}
-	port, err := clitest.FreePort()
+	port, err := ports.Reserve()
 	ts.Check(err)
 	ts.Setenv("PORT", port)
 	ts.Check(os.MkdirAll("/run/sshd", 0o755))

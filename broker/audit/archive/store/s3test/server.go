@@ -7,12 +7,10 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +19,7 @@ import (
 	"github.com/aws/smithy-go/aws-http-auth/sigv4"
 	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
 
+	"pim-ssh/packaging/test/ports"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -48,7 +47,7 @@ func Start(t testing.TB) Server {
 	}
 
 	dir := t.TempDir()
-	ports := freePorts(t, 8)
+	free := freePorts(t, 8)
 	if err := os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -57,10 +56,10 @@ func Start(t testing.TB) Server {
 		"-ip.bind", "127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB", "16", "-volume.max", "32",
 		"-volume.minFreeSpace", "0", "-s3", "-s3.config", "s3.json", "-s3.port.iceberg", "0")
 	for i, part := range []string{"s3", "master", "volume", "filer"} {
-		cmd.Args = append(cmd.Args, "-"+part+".port", ports[2*i], "-"+part+".port.grpc", ports[2*i+1])
+		cmd.Args = append(cmd.Args, "-"+part+".port", free[2*i], "-"+part+".port.grpc", free[2*i+1])
 	}
 	cmd.Dir = dir
-	return serve(t, cmd, "127.0.0.1:"+ports[0])
+	return serve(t, cmd, "127.0.0.1:"+free[0])
 }
 
 // serve starts a server and creates the bucket.
@@ -111,16 +110,15 @@ func (s Server) Shell(t testing.TB, who, script string) {
 	}
 }
 
-func freePorts(t testing.TB, n int) (ports []string) {
+func freePorts(t testing.TB, n int) (free []string) {
 	for range n {
-		listener, err := net.Listen("tcp4", "127.0.0.1:0")
+		port, err := ports.Reserve()
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer listener.Close()
-		ports = append(ports, strconv.Itoa(listener.Addr().(*net.TCPAddr).Port))
+		free = append(free, port)
 	}
-	return ports
+	return free
 }
 
 func (s Server) put(path, body string) error {
