@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -22,6 +21,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/test/ports"
 )
 
 // fakeBroker is a TLS server with a broker's key that answers as a test wants, as an attacker's broker could.
@@ -88,13 +88,12 @@ func answerWith(status int, body string) http.HandlerFunc {
 // TestClientTriesTheNextBroker has a dead, a foreign and an unavailable broker before one that answers.
 func TestClientTriesTheNextBroker(t *testing.T) {
 	t.Parallel() // it waits
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	unused, err := ports.Reserve()
 	if err != nil {
 		t.Fatal(err)
 	}
 	good := newFakeBroker(t, answerWith(200, `{"policies":[]}`))
-	closed.Close() // only now, or good could get the same port
-	dead := fakeBroker{t, closed.Addr().String(), good.key}
+	dead := fakeBroker{t, "127.0.0.1:" + unused, good.key}
 	foreign := newFakeBroker(t, answerWith(200, `{"policies":[]}`))
 	foreign.key = good.key
 	busy := newFakeBroker(t, answerWith(503, `{"kind":"unavailable","message":"no leader","hint":""}`))

@@ -27,6 +27,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
+	"pim-ssh/packaging/test/ports"
 )
 
 // asProgram is the environment variable that makes the test binary run as pim-brokerd.
@@ -51,10 +52,11 @@ func brokerd(ctx context.Context, words ...string) *exec.Cmd {
 	return cmd
 }
 
-// process is a `pim-brokerd dev` process. Its directory is kept across restarts.
+// process is a `pim-brokerd dev` process. Its directory and port are kept across restarts.
 type process struct {
 	t      testing.TB
 	dir    string
+	port   string
 	build  string // the path of another pim-brokerd to run; "" for the test binary
 	cmd    *exec.Cmd
 	output *bytes.Buffer
@@ -62,7 +64,11 @@ type process struct {
 }
 
 func newProcess(t testing.TB) *process {
-	p := &process{t: t, dir: t.TempDir()}
+	port, err := ports.Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &process{t: t, dir: t.TempDir(), port: port}
 	t.Cleanup(p.kill)
 	return p
 }
@@ -70,7 +76,7 @@ func newProcess(t testing.TB) *process {
 // start starts the broker, and waits until it prints READY=1.
 func (p *process) start() {
 	p.t.Helper()
-	p.cmd = brokerd(context.Background(), "dev", "--dir", p.dir)
+	p.cmd = brokerd(context.Background(), "dev", "--dir", p.dir, "--listen", "127.0.0.1:"+p.port)
 	p.output = &bytes.Buffer{}
 	if p.build != "" {
 		p.cmd.Path = p.build

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/packaging/test/ports"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -17,11 +18,15 @@ type closeOnLog struct{ net.Listener }
 func (c closeOnLog) Write(line []byte) (int, error) { return len(line), c.Close() }
 
 func TestMetricsAreServedOnceTheirAddressIsAvailable(t *testing.T) {
-	other, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := ports.Reserve()
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := other.Addr().String()
+	address := "127.0.0.1:" + port
+	other, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
 	go Server{Config: Config{Listen: address}, Log: slog.New(slog.NewTextHandler(closeOnLog{other}, nil))}.Run(t.Context())
 	err = wait.Retry(20*time.Second, func() error {
 		answer, err := http.Get("http://" + address + "/healthz")

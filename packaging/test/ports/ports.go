@@ -11,7 +11,7 @@ import (
 	"sync"
 )
 
-// Reserved ports are below 32768, where the range of the ports that Linux assigns begins by default.
+// Reserved ports are 20000 to 29999. By default, Linux assigns ports from 32768 upwards.
 const first, count = 20000, 10000
 
 // locks holds one UDP socket for each reserved port, with the same number. It keeps other calls of Reserve from
@@ -40,15 +40,16 @@ func reserve(port string) error {
 		return err
 	}
 
-	// A program that is not one of our tests may be listening there.
-	listener, err := net.Listen("tcp4", address)
-	if err != nil {
+	// A program that is not one of our tests may be listening there. Do not find out by listening: a child that another
+	// test forks meanwhile would keep the port until its exec.
+	if conn, err := net.Dial("tcp4", address); err == nil {
+		conn.Close()
 		lock.Close()
-		return err
+		return fmt.Errorf("%s is in use", address)
 	}
 
 	locks.Lock()
 	defer locks.Unlock()
 	locks.held = append(locks.held, lock)
-	return listener.Close()
+	return nil
 }

@@ -301,7 +301,8 @@ func (s *script) broker(ts *testscript.TestScript, _ bool, args []string) {
 	dir := filepath.Join(s.work, "dev")
 	ts.Check(os.MkdirAll(dir, 0o700))
 	os.Remove(filepath.Join(dir, "ready"))
-	listen, err := ports.Reserve() // a broker that is started again listens on its first port
+	// Only the first start uses this port. A restart takes the address from the signed policy.
+	listen, err := ports.Reserve()
 	ts.Check(err)
 	var output bytes.Buffer
 	s.dev = exec.Command(program, "dev", "--dir", dir, "--listen", "127.0.0.1:"+listen)
