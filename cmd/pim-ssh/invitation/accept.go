@@ -255,7 +255,7 @@ func Welcome(ctx context.Context, env *cli.Env, key statement.Key) error {
 		if err := openssh.Setup(ctx, env.OnlyWarnings(), false); err != nil {
 			return err
 		}
-		env.Term.Info("added an Include to ~/.ssh/config, so that ssh uses your grants")
+		env.Term.Info("added an Include for your grants to ~/.ssh/config")
 	}
 
 	c, err := env.Offline()

@@ -66,17 +66,17 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 		return err
 	}
 	works := "ssh now uses your grants"
+	if err := checkShell(ctx, env); err != nil {
+		env.Term.Warn("%s; set SHELL=/bin/sh for ssh, or connect to enrolled hosts with pim-ssh access ssh", err)
+		works = "with a working SHELL, ssh uses your grants"
+	}
 	// Without -F, ssh reads the file in the account's home directory, which may not be HOME.
-	if settings, err := askSSH(ctx, probeHost); err == nil && !settings.shows(included) {
-		works = "plain ssh does not see your grants, so connect with pim-ssh access ssh"
+	if settings, _ := askSSH(ctx, probeHost); !settings.shows(included) {
+		works = "plain ssh does not read the Include in " + configPath(env) + ", so connect with pim-ssh access ssh"
 	}
 	if err := tryInclude(ctx, env, filepath.Dir(included), configPath(env)); err != nil {
 		env.Term.Warn("ssh cannot read %s: %s; try: %s", configPath(env), err, configHint(err))
 		works = "once it can read that file, ssh uses your grants"
-	}
-	if err := checkShell(ctx, env); err != nil {
-		env.Term.Warn("%s; set SHELL=/bin/sh for ssh, or connect to enrolled hosts with pim-ssh access ssh", err)
-		works = "with a working SHELL, ssh uses your grants"
 	}
 
 	if env.JSON() {

@@ -235,7 +235,7 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 
 	result := initJSON{Deployment: c.Chain().Deployment(), Broker: b.Name, Person: c.Person(), Next: r.InProfile(nextCommand)}
 	r.Term.Info("deployment %s is running on broker %s", result.Deployment, b.Name)
-	r.Term.Info("you are logged in as %s, and ~/.ssh/config has a line for your grants", result.Person)
+	r.Term.Info("you are logged in as %s, and ~/.ssh/config has an Include for your grants", result.Person)
 	if !filecheck.IsMissing(r.policyFile) {
 		result.File = r.policyFile
 		r.Term.Info("the policy is in %s; pim-ssh doctor lists what is missing", r.policyFile)
