@@ -404,6 +404,11 @@ func (c *company) scaleOut() {
 	if code == "" {
 		code = joinCode.FindString(dave.do(command).stdout)
 	}
+	if code == "" { // a concurrent step has proposed the same revision, which is not yet in force
+		c.markReached("a pool's code waits for another step's revision")
+		c.pause(stepYields)
+		code = joinCode.FindString(dave.do(command).stdout)
+	}
 	if err := c.install(c.newName("web-"), "prod", code); err != nil {
 		c.fail("a pool's host cannot enrol", err)
 	}
