@@ -38,3 +38,15 @@ func TestAReservedPortIsFreeAndIsGivenToNobodyElse(t *testing.T) {
 	}
 	listener.Close()
 }
+
+func TestAPortWithAListenerIsNotReserved(t *testing.T) {
+	listener, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+
+	if port := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port); reserve(port) == nil {
+		t.Errorf("port %s was reserved although it is in use", port)
+	}
+}
