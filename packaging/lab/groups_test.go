@@ -127,8 +127,13 @@ func TestUnixGroupEndsWithItsWindow(t *testing.T) {
 	s.ExecAs(t, host, "erin", "cat", siteFile).Refused(t)
 	s.openGroupEscapes(t, host, before)
 	s.root(t, host, "systemctl daemon-reload").Want(t, 0)
-	// cron runs jobs once a minute
-	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + 5*time.Second)))
+	before.Expect(t, "Invalid password", timeout) // from newgrp
+	for _, service := range []string{"su", "atd", "cron"} {
+		// cron runs jobs once a minute.
+		wait.Within(t, "the agent to refuse "+service, time.Minute+timeout, func() bool {
+			return s.root(t, host, "journalctl -q -u pim-hostd | grep 'refused service="+service+" account=alice '").Code == 0
+		})
+	}
 	running := s.processes(t, host)
 	for _, shape := range groupEscapes {
 		if alive := matching(running, shape.seen+"$"); (len(alive) > 0) == shape.refused && !shape.endedEarly {
