@@ -14,7 +14,7 @@ PACKAGES := $(LAB_PACKAGES) procps strace libssl-dev sudo openssh-server shellch
 BROWSER_PACKAGES := chromium fonts-dejavu-core fonts-inter
 RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-c
 PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu-system-x86 podman runc
-VERSION := 0.7.0
+VERSION := 0.8.0
 # With the same flags everywhere, tests share compiled packages with the programs that they build. Debug information is
 # left out of both.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false $(NO_INLINING)

@@ -22,6 +22,7 @@ case $(grep -os '"payload":"[^"]\{8\}' "$file" | cut -d '"' -f 4 | base64 -d) in
   '{"v":5') needed=0.3.0 ;;
   '{"v":6') needed=0.4.0 ;;
   '{"v":8') needed=0.7.0 ;;
+  '{"v":9') needed=0.8.0 ;;
   *) needed=0.5.0 ;; # policy version 7, or a long policy history, for which this file does not exist
 esac
 if ! printf '%s\n' $needed "${1%%[~-]*}" | sort --version-sort --check=quiet; then

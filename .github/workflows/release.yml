@@ -1,4 +1,4 @@
-# A tag such as v0.7.0 becomes a GitHub release with all packages and archives.
+# A tag such as v0.8.0 becomes a GitHub release with all packages and archives.
 name: release
 on:
   push:

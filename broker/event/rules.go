@@ -14,7 +14,7 @@ import (
 // not know, because its state might otherwise diverge from the other brokers'.
 //
 // Version 4 logs reasons as text, and version 5 as codes. Package feature lists what each version adds.
-const Rules = 10
+const Rules = 11
 
 // OldestRules is the rules version of a deployment created by release 0.1.0.
 const OldestRules = 4

@@ -78,7 +78,7 @@ type Document struct {
 // Version is the newest format version, and OldestVersion the oldest that a release signed. The rules for an
 // older version never change, because newer releases verify the whole audit log again.
 const (
-	Version       = 8
+	Version       = 9
 	OldestVersion = 2
 )
 

@@ -11,7 +11,7 @@ import (
 // The result affects only alerts. Brokers replay old revisions, so a released result must not change.
 
 // classifiedVersion is the newest format version whose role fields IsOrdinary knows.
-const classifiedVersion = 8
+const classifiedVersion = 9
 
 // IsOrdinary reports whether the next revision leaves alone the admins, brokers, identity providers, break-glass,
 // recording keys and alerts. It does not look for root without approval; see Widening.

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/packaging/test/wait"
 )
@@ -111,8 +110,9 @@ func TestTheTrialAcceptsTheNewestPolicyVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if doc.MinVersion() != policy.Version {
-		t.Errorf("this test must set a field of policy version %d", policy.Version)
+	const newestWithFields = 8 // version 9 adds no field
+	if doc.MinVersion() != newestWithFields {
+		t.Errorf("this test must set a field of policy version %d", newestWithFields)
 	}
 	n.await("host list", bothHostsReady)
 }

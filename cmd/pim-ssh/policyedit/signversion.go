@@ -18,7 +18,7 @@ const firstCheckedVersion = 5
 
 // firstRelease maps each version of the signed policy format to the first pim-ssh release that can read it. Messages
 // name the release, because users would confuse the format version with the "version: 1" in policy.yaml.
-var firstRelease = map[int]string{5: "0.3.0", 6: "0.4.0", 7: "0.5.0", 8: "0.7.0"}
+var firstRelease = map[int]string{5: "0.3.0", 6: "0.4.0", 7: "0.5.0", 8: "0.7.0", 9: "0.8.0"}
 
 // MaxNamesPerLine is the maximum number of names to print on one line.
 const MaxNamesPerLine = 20
