@@ -17,12 +17,15 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-var release050 = release{"0.5.0", "3e2a8fdb37b2710aae51ee7313226c9fa3993026", 8}
+var (
+	release050 = release{"0.5.0", "3e2a8fdb37b2710aae51ee7313226c9fa3993026", 8}
+	release060 = release{"0.6.0", "13766789ccfd53197178f404c87c25b3363ab76a", 9}
+)
 
 // This is TestADeploymentUpgradesInPlace for the releases between the oldest and the newest.
 func TestADeploymentOfAMiddleReleaseUpgradesInPlace(t *testing.T) {
 	parallel(t)
-	for _, from := range []release{release050} {
+	for _, from := range []release{release050, release060} {
 		t.Run(from.version, func(t *testing.T) { upgradeInPlace(t, from) })
 	}
 }

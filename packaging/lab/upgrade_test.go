@@ -23,7 +23,7 @@ type release struct {
 var (
 	// The oldest that these tests can set up.
 	oldestRelease = release{"0.3.0", "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b", 6}
-	newestRelease = release{"0.6.0", "13766789ccfd53197178f404c87c25b3363ab76a", 9}
+	newestRelease = release{"0.7.0", "3e445c5761aff20d1ae95ddb930a844ec4200d6a", 10}
 )
 
 // packageRelease extracts the source tree of a commit, builds its packages into build/, and returns the tree's path.

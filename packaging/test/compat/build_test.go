@@ -31,6 +31,7 @@ var releases = []release{
 	{"0.4.0", "3b8fb2f8a6eb48abfd3b57e16787ad1001878815", 7},
 	{"0.5.0", "3e2a8fdb37b2710aae51ee7313226c9fa3993026", 8},
 	{"0.6.0", "13766789ccfd53197178f404c87c25b3363ab76a", 9},
+	{"0.7.0", "3e445c5761aff20d1ae95ddb930a844ec4200d6a", 10},
 }
 
 // testsEveryRelease is set by the build tag platforms.

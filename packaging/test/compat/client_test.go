@@ -20,13 +20,20 @@ var clientReleases = releases[1:6]
 // that its calls take and return. It compiles against that release too, so the file asks for nothing more.
 func TestReleasedClientAPIBuilds(t *testing.T) {
 	must(t, testcache.Module())
-	forEach(t, clientReleases, func(t *testing.T, r release) {
-		program := spellAPI(t, r.source(t))
-		r.buildProgram(t, program)
-		building.Lock()
-		defer building.Unlock()
-		goIn(t, moduleOf(t, program), "build", "-gcflags=-e", ".")
-	})
+	t.Parallel()
+	promised := clientReleases
+	if !testsEveryRelease {
+		promised = promised[len(promised)-1:]
+	}
+	for _, r := range promised {
+		t.Run(r.version, func(t *testing.T) {
+			program := spellAPI(t, r.source(t))
+			r.buildProgram(t, program)
+			building.Lock()
+			defer building.Unlock()
+			goIn(t, moduleOf(t, program), "build", "-gcflags=-e", ".")
+		})
+	}
 }
 
 func TestPromisedNamesBuild(t *testing.T) {

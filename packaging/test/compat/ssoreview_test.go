@@ -1,4 +1,4 @@
-//go:build root && slow
+//go:build root && slow && platforms
 
 package compat
 
