@@ -18,10 +18,11 @@ const Lifetime = 90 * statement.Day
 
 // File is the content of a policy.yaml.
 type File struct {
-	Document policy.Document   // sorted; Chain.Next fills in revision, previous and expires
-	Lifetime statement.Seconds // from signing to expiry
-	Notes    Errors            // informational: how ambiguous values were interpreted
-	Joined   Errors            // warnings where YAML read two intended values as one, such as two sudo commands
+	Document     policy.Document   // sorted; Chain.Next fills in revision, previous and expires
+	Lifetime     statement.Seconds // from signing to expiry
+	Notes        Errors            // informational: how ambiguous values were interpreted
+	Joined       Errors            // warnings where YAML read two intended values as one, such as two sudo commands
+	UnclearHours Errors            // ranges such as 9:00-5:00, which may not be signed; see CheckHours
 
 	HasLifetime   bool // the file has an "expires" key
 	HasHostLabels bool // the file has a "host_labels" key, even if the list is empty; see File.Next
@@ -61,6 +62,7 @@ func parse(name string, text []byte) (File, ast.Node, error) {
 	}
 
 	file.Notes = r.notes
+	file.UnclearHours = r.unclearHours
 	file.Joined = r.JoinedValues()
 	return file, root, nil
 }
@@ -72,7 +74,7 @@ func ParseWarned(name string, text []byte, now statement.Time) (File, Errors, er
 	if err != nil {
 		return File{}, nil, err
 	}
-	warnings := slices.Clone(file.Joined)
+	warnings := slices.Concat(file.Joined, file.UnclearHours)
 	for _, warning := range lint.Warnings(&file.Document, now) {
 		p := locate(root, warning.Path)
 		warnings = append(warnings, Error{File: name, Line: p.Line, Column: p.Column, Msg: warning.Error()})
@@ -84,15 +86,19 @@ func ParseWarned(name string, text []byte, now statement.Time) (File, Errors, er
 // reader reads the values of one policy or scenario file.
 type reader struct {
 	yamlfile.Reader
-	notes Errors
+	notes, unclearHours Errors
 }
 
 func newReader(name string) *reader { return &reader{Name: name} }
 
 // note tells the user how an ambiguous value was interpreted.
 func (r *reader) note(n ast.Node, format string, args ...any) {
+	r.notes = append(r.notes, r.remark(n, format, args...))
+}
+
+func (r *reader) remark(n ast.Node, format string, args ...any) Error {
 	at := yamlfile.PlaceOf(n)
-	r.notes = append(r.notes, Error{File: r.Name, Line: at.Line, Column: at.Column, Msg: fmt.Sprintf(format, args...)})
+	return Error{File: r.Name, Line: at.Line, Column: at.Column, Msg: fmt.Sprintf(format, args...)}
 }
 
 // checkRules applies the policy's own rules and reports each problem with its place.

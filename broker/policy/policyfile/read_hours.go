@@ -2,6 +2,7 @@ package policyfile
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,13 +58,33 @@ func (r *reader) spans(n ast.Node) []policy.Span {
 	} else if unicode.IsDigit(rune(written[0])) {
 		r.note(n, "%s means every day, including weekends", written)
 	}
+	if parts := twelveHourRange().FindStringSubmatch(written); parts != nil {
+		from, _ := parseClock(parts[1])
+		until, _ := parseClock(parts[2])
+		if afternoon := until + day/2; until < from && from < afternoon {
+			r.unclearHours = append(r.unclearHours, r.remark(n, "%s ends on the next morning: write the end as %d:%02d, or as 0%s "+
+				"if you mean that", written, afternoon/60, afternoon%60, parts[2]))
+		}
+	}
 	return spans
 }
 
+// CheckHours refuses unclear hours, unless every role with hours already has the same ones in the current policy. So a
+// range that was signed earlier does not hold up another change, such as removing a user.
+func (f File) CheckHours(current *policy.Document) error {
+	for name, role := range f.Document.Roles {
+		if len(f.UnclearHours) > 0 && role.Hours != nil && !reflect.DeepEqual(role.Hours, current.Roles[name].Hours) {
+			return f.UnclearHours
+		}
+	}
+	return nil
+}
+
 var (
-	spanGrammar = text.LazyRegexp(`^(?:([a-z]+)(?:-([a-z]+))? +)?([0-9:]+) *[-–] *([0-9:]+)$`)
-	timeOfDay   = text.LazyRegexp(`^([01]?[0-9]|2[0-4]):([0-5][0-9])$`)
-	weekdays    = []string{"mon", "tue", "wed", "thu", "fri", "sat", "sun"}
+	twelveHourRange = text.LazyRegexp(`([0-9:]+) *[-–] *([1-9]:[0-9]{2})$`)
+	spanGrammar     = text.LazyRegexp(`^(?:([a-z]+)(?:-([a-z]+))? +)?([0-9:]+) *[-–] *([0-9:]+)$`)
+	timeOfDay       = text.LazyRegexp(`^([01]?[0-9]|2[0-4]):([0-5][0-9])$`)
+	weekdays        = []string{"mon", "tue", "wed", "thu", "fri", "sat", "sun"}
 )
 
 const (

@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Endpoint holds the URL, credentials and TLS settings of a destination.
@@ -115,10 +116,11 @@ func (a Destination) route(dir credentials) (r route, err error) {
 	if r.schedule, err = newSchedule(a.Digest, a.Quiet); err != nil {
 		return r, err
 	}
-	if r.giveUp, err = time.ParseDuration(cmp.Or(a.GiveUp, "24h")); err != nil || r.giveUp < time.Second {
-		return r, fmt.Errorf("invalid give_up %q: expected hours or minutes, such as 48h", a.GiveUp)
+	giveUp, ok := text.ParseDuration(cmp.Or(a.GiveUp, "24h"))
+	if !ok || giveUp == 0 || giveUp > 366*statement.Day {
+		return r, fmt.Errorf("invalid give_up %q: expected a duration such as 90m or 2d, at most 366d", a.GiveUp)
 	}
-	r.giveUp += r.longestHold()
+	r.giveUp = giveUp.Std() + r.longestHold()
 
 	address = withService(address, a.SigningKey != "")
 	r.batch = 1

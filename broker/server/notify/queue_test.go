@@ -176,6 +176,13 @@ func TestAMistakeInAnAddressIsNamed(t *testing.T) {
 	}
 }
 
+func TestDurationsCanBeInDays(t *testing.T) {
+	q := newTestQueue(t, Destination{Digest: "1d", GiveUp: "2d"})
+	if q.giveUp != 3*day {
+		t.Errorf("it gives up after %s, want three days", q.giveUp)
+	}
+}
+
 func TestOneRecipientHoldsUpNoOther(t *testing.T) {
 	q := newTestQueue(t, Destination{Endpoint: Endpoint{URL: "/" + personMark}})
 	q.status.Store(http.StatusBadGateway)

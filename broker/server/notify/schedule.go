@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // schedule holds a destination's digest interval and quiet hours. With the zero value, messages are sent immediately.
@@ -20,9 +21,11 @@ type schedule struct {
 const day = 24 * time.Hour
 
 func newSchedule(digest, quiet string) (s schedule, err error) {
-	if s.digest, err = time.ParseDuration(cmp.Or(digest, "0")); err != nil || s.digest < 0 || s.digest > day {
+	interval, ok := text.ParseDuration(cmp.Or(digest, "0s"))
+	if !ok || interval > statement.Day {
 		return s, fmt.Errorf("invalid digest %q: expected a duration such as 15m, at most 24h", digest)
 	}
+	s.digest = interval.Std()
 	if quiet == "" {
 		return s, nil
 	}

@@ -199,6 +199,7 @@ func (c Command) run(ctx context.Context, args []string) error {
 // cannot use Parse itself, because it stops at the first positional argument, and does not return the name of an
 // unknown flag.
 func parseFlags(set *flag.FlagSet, args []string) (rest []string, err error) {
+	given := map[string]string{}
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
 		if arg == "--" {
@@ -225,6 +226,14 @@ func parseFlags(set *flag.FlagSet, args []string) (rest []string, err error) {
 			value = args[i]
 		}
 
+		_, takesOneValue := f.Value.(flag.Getter) // a flag.Func may collect several
+		switch earlier, isRepeated := given[name]; {
+		case value == "":
+			return nil, Usagef("%s is empty; is a shell variable not set?", spelling(f))
+		case isRepeated && takesOneValue && earlier != value:
+			return nil, Usagef("%s takes one value, but has both %.40q and %.40q", spelling(f), earlier, value)
+		}
+		given[name] = value
 		if err := set.Set(name, value); err != nil {
 			return nil, Usagef("invalid value %.40q for %s: %w", value, spelling(f), err)
 		}

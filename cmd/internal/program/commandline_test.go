@@ -73,6 +73,8 @@ func TestCommandLine(t *testing.T) {
 		"enrol":                    {code: 2, stderr: "testd: enrol requires FILE" + tryEnrol},
 		"enrol f g":                {code: 2, stderr: `testd: unexpected argument "g"` + tryEnrol},
 		"enrol f --dir":            {code: 2, stderr: "testd: --dir requires a value" + tryEnrol},
+		"enrol f --dir=":           {code: 2, stderr: "testd: --dir is empty; is a shell variable not set?" + tryEnrol},
+		"enrol f --dir a --dir b":  {code: 2, stderr: `testd: --dir takes one value, but has both "a" and "b"` + tryEnrol},
 		"enrol f -o x":             {code: 2, stderr: `testd: invalid value "x" for -o: parse error` + tryEnrol},
 		"enrol f --renwe":          {code: 2, stderr: "testd: unknown flag --renwe; did you mean --renew?" + tryEnrol},
 		"enrol f --ren=1":          {code: 2, stderr: "testd: unknown flag --ren; did you mean --renew?" + tryEnrol},

@@ -17,12 +17,3 @@ func TestSeveralCommandsDoNotReadAsOne(t *testing.T) {
 		t.Error(got)
 	}
 }
-
-func TestNamedDaysBeginAtMidnightUTC(t *testing.T) {
-	for text, want := range map[string]string{"today": "1970-01-11T00:00:00Z", "yesterday": "1970-01-10T00:00:00Z",
-		"sunday": "1970-01-11T00:00:00Z", "Tuesday": "1970-01-06T00:00:00Z", "mon": "1970-01-05T00:00:00Z"} {
-		if got, err := ParsePastTime(text, 10*24*3600+23*3600); err != nil || got.String() != want {
-			t.Errorf("%s: %s, %v", text, got, err)
-		}
-	}
-}

@@ -44,36 +44,13 @@ func checkArgs(hint, wanted string, least, most int) cobra.PositionalArgs {
 			return nil
 		}
 		if hasOneWordReason(cmd) {
-			why, isTracked := cmd.Flag("why").Value.(*whyValue)
+			why, isTracked := cmd.Flag("why").Value.(*singleValue)
 			if isTracked && why.argsBefore < len(args) && fits(why.argsBefore) {
 				return Usage(withQuotedReason(cmd, args[:why.argsBefore], args[why.argsBefore:]),
 					"put the reason in quotes: --why takes one argument")
 			}
 		}
 		return Usage(hint, "%s takes %s", CommandWords(cmd), wanted)
-	}
-}
-
-// whyValue wraps the --why flag to note how many positional arguments come before it. This helps to detect a reason
-// that the user forgot to quote, as in `--why disk is full`. Only arguments after the flag can be part of that reason.
-type whyValue struct {
-	pflag.Value
-	flags      *pflag.FlagSet
-	argsBefore int
-}
-
-// Set stores the reason, and notes how many positional arguments have been parsed so far.
-func (v *whyValue) Set(reason string) error {
-	v.argsBefore = v.flags.NArg()
-	return v.Value.Set(reason)
-}
-
-func trackWhy(cmd *cobra.Command) {
-	if why := cmd.Flags().Lookup("why"); why != nil {
-		why.Value = &whyValue{Value: why.Value, flags: cmd.Flags()}
-	}
-	for _, child := range cmd.Commands() {
-		trackWhy(child)
 	}
 }
 
@@ -143,18 +120,4 @@ func DidYouMean(typed string, words []string) string {
 		return ": did you mean " + near + "?"
 	}
 	return ""
-}
-
-// EmptyFlags returns the names of the flags that were given an empty value, as happens with an unset shell variable.
-func EmptyFlags(cmd *cobra.Command) (names []string) {
-	cmd.Flags().Visit(func(flag *pflag.Flag) {
-		isEmpty := flag.Value.Type() == "string" && flag.Value.String() == ""
-		if list, isList := flag.Value.(pflag.SliceValue); isList {
-			isEmpty = len(list.GetSlice()) == 0 || slices.Contains(list.GetSlice(), "")
-		}
-		if isEmpty {
-			names = append(names, flag.Name)
-		}
-	})
-	return names
 }

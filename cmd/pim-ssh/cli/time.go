@@ -2,60 +2,12 @@ package cli
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/term"
 )
-
-const durationHint = "write it like 1h, 90m, 1h30m or 2d"
-
-// ParseDuration parses a duration such as "1h", "1h30m" or "2d". It must be between 1s and 366d.
-func ParseDuration(typed string) (statement.Seconds, error) {
-	d, ok := text.ParseDuration(typed)
-	switch {
-	case !ok:
-		return 0, Usage(durationHint, "%q is not a duration", typed)
-	case d <= 0 || d > 366*statement.Day:
-		return 0, Usage(durationHint, "%q is not a duration between 1s and 366d", typed)
-	}
-	return d, nil
-}
-
-// UTCLayout is the only format that ParseTime reads as UTC without an explicit zone. That must stay so for backward
-// compatibility.
-const UTCLayout = "2006-01-02 15:04"
-
-// ParseTime parses a time in RFC 3339 or UTCLayout, or an offset from now such as "+2h". It also accepts "15:04" and
-// "sat 15:04", which mean the next such moment in local time.
-func ParseTime(text string, now time.Time) (statement.Time, error) {
-	if after, relative := strings.CutPrefix(text, "+"); relative {
-		d, err := ParseDuration(after)
-		return statement.TimeOf(now).Add(d), err
-	}
-	for _, layout := range []string{time.RFC3339, UTCLayout, "2006-01-02 15:04Z07:00"} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return statement.TimeOf(t), nil
-		}
-	}
-
-	space := strings.LastIndex(text, " ")
-	clock, err := time.Parse("15:04", text[space+1:])
-	for days := 0; days <= 7 && err == nil; days++ {
-		at := time.Date(now.Year(), now.Month(), now.Day()+days, clock.Hour(), clock.Minute(), 0, 0, now.Location())
-		if at.After(now) && (space < 0 || IsWeekday(text[:space], at)) {
-			return statement.TimeOf(at), nil
-		}
-	}
-	return 0, Usage("write it like 22:00 or 'sat 22:00' (local), +2h, or 2027-01-02T22:00:00Z", "%q is not a time", text)
-}
-
-// IsWeekday reports whether name, such as "tue" or "Tuesday", is the weekday of t.
-func IsWeekday(name string, t time.Time) bool {
-	return strings.EqualFold(name, t.Format("Monday")) || strings.EqualFold(name, t.Format("Mon"))
-}
 
 // LastContact says when a host last reached a broker.
 func LastContact(at, now statement.Time) string {

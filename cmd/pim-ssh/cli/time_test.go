@@ -1,8 +1,10 @@
 package cli_test
 
 import (
+	"strings"
 	"testing"
 	"time"
+	_ "time/tzdata"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -45,30 +47,78 @@ func TestDurationsAreReadStrictly(t *testing.T) {
 	}
 }
 
-func TestParseTime(t *testing.T) {
-	berlin := time.FixedZone("CET", 3600)
-	now := time.Date(2026, 11, 23, 9, 30, 0, 0, berlin)
-	for name, c := range map[string]struct{ text, want string }{
-		"RFC 3339 in UTC":            {"2026-11-23T22:00:00Z", "2026-11-23T22:00:00Z"},
-		"RFC 3339 with an offset":    {"2026-11-23T22:00:00+01:00", "2026-11-23T21:00:00Z"},
-		"a date is in UTC":           {"2027-01-02 22:00", "2027-01-02T22:00:00Z"},
-		"a date with an offset":      {"2027-01-02 22:00+01:00", "2027-01-02T21:00:00Z"},
-		"a date without a time":      {"2027-01-02", ""},
-		"from now":                   {"+2h", "2026-11-23T10:30:00Z"},
-		"a time of day still ahead":  {"22:00", "2026-11-23T21:00:00Z"},
-		"a time of day already over": {"09:00", "2026-11-24T08:00:00Z"},
-		"this very minute":           {"09:30", "2026-11-24T08:30:00Z"},
-		"a word":                     {"tomorrow", ""},
-		"an hour that is none":       {"25:00", ""},
-		"a negative distance":        {"+-2h", ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			got, err := cli.ParseTime(c.text, now)
-			if (err == nil) != (c.want != "") || (err == nil && got.String() != c.want) {
-				t.Errorf("parseWhen(%q) = %s, %v; want %q", c.text, got, err, c.want)
-			}
-		})
+// inLosAngeles returns an Env whose clock shows Saturday, 2027-01-09 18:30 PST. In UTC, it is already Sunday.
+func inLosAngeles(t testing.TB) *cli.Env {
+	zone, err := time.LoadLocation("America/Los_Angeles")
+	if err != nil {
+		t.Fatal(err)
 	}
+	return &cli.Env{Now: func() time.Time { return time.Date(2027, 1, 9, 18, 30, 0, 0, zone) }, Getenv: func(string) string { return "" }}
+}
+
+func TestParseTime(t *testing.T) {
+	env := inLosAngeles(t)
+	// The results are in UTC, for the uses Past, Start and End. One result stands for all three, and "" for an error.
+	for typed, want := range map[string][]string{
+		"2027-01-10T22:00:00Z":      {"01-10 22:00"},
+		"2027-01-10T22:00:00+01:00": {"01-10 21:00"},
+		"2027-01-10 22:00+01:00":    {"01-10 21:00"},
+		"2027-01-10 22:00 +0545":    {"01-10 16:15"},
+		"2027-01-10 22:00":          {"01-11 06:00"},
+		"2027-01-10T22:00":          {"01-11 06:00"},
+		"2027-01-10 22:00:00":       {"01-11 06:00"},
+		"2027-01-10 22:00 PST":      {"01-11 06:00"},
+		"2027-07-10 22:00 PDT":      {"07-11 05:00"},
+		"2027-01-10 22:00 UTC":      {"01-10 22:00"},
+		"2027-01-10 22:00 CET":      {""},
+		"2027-01-10":                {"01-10 00:00", "", "01-11 00:00"},
+		"2027-02":                   {"02-01 00:00", "", ""},
+		"sun 22:00":                 {"01-04 06:00", "01-11 06:00", "01-11 06:00"},
+		"Saturday 09:00":            {"01-09 17:00", "01-16 17:00", "01-16 17:00"},
+		"22:00":                     {"01-09 06:00", "01-10 06:00", "01-10 06:00"},
+		"18:30 PST":                 {"01-10 02:30", "01-11 02:30", "01-11 02:30"},
+		"today":                     {"01-09 08:00", "", "01-10 08:00"},
+		"yesterday":                 {"01-08 08:00", "", "01-09 08:00"},
+		"tomorrow 09:00":            {"01-10 17:00"},
+		"mon":                       {"01-04 08:00", "", "01-12 08:00"},
+		"saturday":                  {"01-09 08:00", "", "01-10 08:00"},
+		"2h":                        {"01-10 00:30", "01-10 04:30", "01-10 04:30"},
+		"+2h":                       {"01-10 04:30"},
+		"7d":                        {"01-03 02:30", "01-17 02:30", "01-18 00:00"},
+		"+7d":                       {"01-17 02:30", "01-17 02:30", "01-18 00:00"},
+		"0d":                        {""},
+		"+-2h":                      {""},
+		"25:00":                     {""},
+		"summer":                    {""},
+		"30.6.2027":                 {""},
+		"today please":              {""},
+	} {
+		for i, use := range []cli.TimeUse{cli.Past, cli.Start, cli.End} {
+			at, err := env.ParseTime(typed, use)
+			got := ""
+			if err == nil {
+				got = strings.TrimPrefix(at.Std().UTC().Format("2006-01-02 15:04"), "2027-")
+			}
+			if got != want[i%len(want)] {
+				t.Errorf("%q for use %d is %q (%v), want %q", typed, use, got, err, want[i%len(want)])
+			}
+		}
+	}
+}
+
+func FuzzParseTime(f *testing.F) {
+	env := inLosAngeles(f)
+	for _, seed := range []string{"sat 22:00", "2027-01-10 22:00 PST", "+9999999d", "0001-01-01", " "} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, typed string) {
+		for _, use := range []cli.TimeUse{cli.Past, cli.Start, cli.End} {
+			at, err := env.ParseTime(typed, use)
+			if (err == nil && at <= 0 && typed != "") || (err != nil && cli.ExitCode(err) != 2) {
+				t.Errorf("%q for use %d: %d, %v", typed, use, at, err)
+			}
+		}
+	})
 }
 
 func TestDurationsRoundTrip(t *testing.T) {

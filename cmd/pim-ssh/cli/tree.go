@@ -72,7 +72,7 @@ func Finish(root *cobra.Command, env *Env) {
 	}
 
 	completeNames(root, env)
-	trackWhy(root)
+	wrapSingleValues(root)
 }
 
 func unknownCommand(cmd *cobra.Command, typed string) error {

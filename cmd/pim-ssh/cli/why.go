@@ -27,15 +27,3 @@ func (e *Env) AskWhy(ctx context.Context, why, command string) (_ string, err er
 	}
 	return why, err
 }
-
-// CheckWhy refuses a --why that has taken the next flag as its reason, as happens with an empty shell variable.
-func CheckWhy(cmd *cobra.Command) error {
-	why := cmd.Flags().Lookup("why")
-	if why == nil {
-		return nil
-	}
-	if name, isFlag := strings.CutPrefix(why.Value.String(), "--"); isFlag && cmd.Flags().Lookup(name) != nil {
-		return Usage(`--why "…" --`+name, "--why has no reason: it is followed by the flag --%s", name)
-	}
-	return nil
-}

@@ -163,12 +163,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 			}
 			env.Command = cli.CommandWords(cmd)
 			env.Subject = strings.Join(args[:min(len(args), 1)], "")
-			for _, name := range cli.EmptyFlags(cmd) { // only warn, because scripts may rely on the default
-				if name != "role" || env.Command != "user add" { // there, it means "no role"
-					env.Term.Warn("warning: --%s is empty; is a shell variable not set?", name)
-				}
-			}
-			return cmp.Or(env.CheckProfile(), cli.CheckWhy(cmd), cli.CheckOut(cmd))
+			return cmp.Or(cli.CheckValues(cmd, args), env.CheckProfile(), cli.CheckOut(cmd))
 		},
 	}
 

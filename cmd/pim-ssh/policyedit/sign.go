@@ -102,7 +102,7 @@ func IsChainFile(data []byte) bool {
 // the steward who is about to sign it first.
 func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags RevisionFlags) (Revision, error) {
 	next := file.Next(chain, env.Clock().Add(file.Lifetime))
-	if err := checkNotOfOtherProfile(env, chain, &next); err != nil {
+	if err := cmp.Or(checkNotOfOtherProfile(env, chain, &next), file.CheckHours(chain.Current())); err != nil {
 		return Revision{}, err
 	}
 

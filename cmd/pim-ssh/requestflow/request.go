@@ -142,14 +142,7 @@ func NewRequest(c *cli.Connection, flags RequestFlags, role statement.RoleName,
 			return body, err
 		}
 	}
-	if flags.At != "" {
-		body.At, err = cli.ParseTime(flags.At, c.Now())
-	}
-
-	local := body.At.Std().In(c.Now().Location()).Format(cli.UTCLayout)
-	if _, other := time.Parse(cli.UTCLayout, flags.At); other == nil && local != body.At.Std().Format(cli.UTCLayout) {
-		c.Term.Warn("warning: a date with a time is read as UTC, which is %s here; for local time, write it like 'sat 22:00'", local)
-	}
+	body.At, err = c.ParseTime(flags.At, cli.Start)
 	return body, err
 }
 

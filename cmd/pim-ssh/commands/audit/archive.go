@@ -25,7 +25,7 @@ killed. Only operators can run it.`,
   pim-ssh audit archive --before 2026-01 --drop`,
 		Args: cli.NoArgs("pim-ssh audit archive"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			end, err := auditlog.ParsePastTime(before, env.Clock())
+			end, err := env.ParseTime(before, cli.Past)
 			if err != nil {
 				return err
 			}

@@ -31,7 +31,7 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 		Args: cli.NoArgs("pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list := listing{env: env}
-			if cmp.Or(flags.Since, flags.Until, flags.Person, flags.Host(), flags.Role) == "" {
+			if cmp.Or(flags.Since, flags.Until, flags.Person, flags.Host, flags.Role) == "" {
 				return auditlog.PrintFailure(env, list.printAll(cmd.Context(), *dir), nil)
 			}
 			return auditlog.PrintFailure(env, list.printSelected(cmd.Context(), flags, *dir), nil)

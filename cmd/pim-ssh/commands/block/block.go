@@ -95,9 +95,6 @@ func attach(cmd *cobra.Command, env *cli.Env, typed *blocklist.Change, run func(
 	cli.RequireWhy(cmd, env, &typed.Why)
 	cmd.ValidArgsFunction = cli.CompleteFirst(env, cli.Users)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if typed.Subject == "" && cmd.Flags().Changed("subject") {
-			return cli.Usage("give the ID, or leave out --subject", "--subject is empty")
-		}
 		typed.Name = args[0]
 		return connected(env, func(ctx context.Context, c *cli.Connection) error {
 			if !filecheck.Exists(typed.Name) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -45,7 +44,7 @@ func RenewCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 
-	cmd.Flags().StringVar(&until, "until", "", "the new expiry `DATE`: 2027-06-30, +90d or RFC 3339")
+	cmd.Flags().StringVar(&until, "until", "", "the new expiry `DATE`, such as 2027-06-30 (UTC) or 90d")
 	cmd.Flags().StringVar(&why, "why", "", "the reason for the renewal; stewards see this `TEXT`")
 	return cmd
 }
@@ -55,7 +54,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	if err != nil {
 		return cli.Usage("pim-ssh account whoami", "%v", err)
 	}
-	until, err := parseDate(typed, env.Now())
+	until, err := env.ParseTime(typed, cli.End)
 	if err != nil {
 		return err
 	}
@@ -89,17 +88,4 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	}
 	c.Term.Info("asked the stewards (%s) to renew your eligibility for %s until %s", cli.List(c.Policy().Stewards.People), role, c.Instant(until))
 	return nil
-}
-
-// parseDate parses a date, which means the end of that day in local time, or any time that cli.ParseTime accepts.
-func parseDate(text string, now time.Time) (statement.Time, error) {
-	day, err := time.ParseInLocation(time.DateOnly, text, now.Location())
-	if err == nil {
-		return statement.TimeOf(day.AddDate(0, 0, 1)), nil
-	}
-	at, err := cli.ParseTime(text, now)
-	if err != nil {
-		return 0, cli.Usage("write it like 2027-06-30, +90d or 2027-06-30T12:00:00Z", "%q is not a date", text)
-	}
-	return at, nil
 }

@@ -42,7 +42,7 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 
 	flags.Register(cmd)
-	cmd.Flags().StringVar(&flags.At, "at", "", "start at this `TIME` instead of now: 22:00 or 'sat 22:00' (local), +2h or RFC 3339")
+	cmd.Flags().StringVar(&flags.At, "at", "", "start at this `TIME` instead of now: 22:00, 'sat 22:00', '2027-01-31 22:00' (all local) or +2h")
 	return cmd
 }
 

@@ -1,9 +1,6 @@
 package users
 
 import (
-	"slices"
-	"time"
-
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/lists"
@@ -43,14 +40,14 @@ func addCommand(env *cli.Env) *cobra.Command {
 		Args:              cli.OneArg("NAME", "pim-ssh user add bob"),
 		ValidArgsFunction: cli.CompleteFirst(env, cli.Users),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if cmd.Flags().Changed("host") {
-				o.Limits.Hosts, err = parseHosts(hosts)
+			if len(hosts) > 0 {
+				o.Limits.Hosts = selectHosts(hosts)
 			}
-			if err == nil && cmd.Flags().Changed("until") {
-				o.Limits.Until, err = parseUntil(until, env.Clock())
-			}
-			if err != nil {
+			if o.Limits.Until, err = env.ParseTime(until, cli.End); err != nil {
 				return err
+			}
+			if until != "" && o.Limits.Until <= env.Clock() {
+				return cli.Usage("write it like 14d", "--until %s is in the past", until)
 			}
 			o.HasRoles = cmd.Flags().Changed("role") || cmd.Flags().Changed("group")
 			o.HasKeys = cmd.Flags().Changed("keys")
@@ -78,29 +75,10 @@ func addCommand(env *cli.Env) *cobra.Command {
 	return add
 }
 
-func parseHosts(typed []string) (*policy.Selector, error) {
-	if len(typed) == 0 || slices.Contains(typed, "") {
-		return nil, cli.Usage("give a host's name, or leave out --host", "--host is empty")
-	}
+func selectHosts(typed []string) *policy.Selector {
 	var hosts policy.Selector
 	for _, name := range lists.SortedSet(typed) {
 		hosts.Names = append(hosts.Names, statement.HostName(name)) // the policy's parser validates the name
 	}
-	return &hosts, nil
-}
-
-// parseUntil returns the end of a day in UTC, as for a date in the policy. A number of days also names a day, so that
-// repeating the command on the same day makes the same change.
-func parseUntil(typed string, now statement.Time) (statement.Time, error) {
-	date := typed
-	if days, err := cli.ParseDuration(typed); err == nil && days%statement.Day == 0 {
-		date = now.Add(days).Std().UTC().Format(time.DateOnly)
-	}
-	day, err := time.Parse(time.DateOnly, date)
-	end := statement.TimeOf(day).Add(statement.Day)
-	if err != nil || end <= now {
-		return 0, cli.Usage("write it like 14d or "+now.Add(14*statement.Day).Std().UTC().Format(time.DateOnly),
-			"--until %q is not a future date, or a number of days up to 366", typed)
-	}
-	return end, nil
+	return &hosts
 }

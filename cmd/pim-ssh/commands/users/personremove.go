@@ -34,9 +34,7 @@ func removeCommand(env *cli.Env, propose bool) *cobra.Command {
 	cli.RequireWhy(cmd, env, &c.why)
 	askWhy := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		switch empty := cli.EmptyFlags(cmd); {
-		case slices.Contains(empty, "group") || slices.Contains(empty, "keys") || slices.Contains(empty, "passkey"):
-			return cli.Usage("to remove the whole user, leave out that flag", "--group, --keys and --passkey need a value")
+		switch {
 		case !c.block && flags.Changed("why"):
 			return cli.Usage("add --block", "--why is the reason for a block")
 		case !c.block:

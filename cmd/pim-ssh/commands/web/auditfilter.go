@@ -39,7 +39,7 @@ func (f grantFilter) query() url.Values {
 }
 
 func (f *grantFilter) open(ctx context.Context, c *cli.Connection) (*reader.Selection, error) {
-	s, err := auditlog.NewSelectionFlags(f.Since, f.Until, f.Person, f.Host, f.Role).Selection(c.Env)
+	s, err := auditlog.SelectionFlags{Since: f.Since, Until: f.Until, Person: f.Person, Host: f.Host, Role: f.Role}.Selection(c.Env)
 	if err != nil {
 		return nil, err
 	}

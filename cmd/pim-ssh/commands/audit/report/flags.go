@@ -72,7 +72,7 @@ func (f flags) dates(env *cli.Env) (*period, error) {
 			"give either --month, --quarter, or --since with an optional --until")
 	}
 
-	s, err := auditlog.NewSelectionFlags(f.since, f.until, "", "", "").Selection(env)
+	s, err := auditlog.SelectionFlags{Since: f.since, Until: f.until}.Selection(env)
 	if err != nil {
 		return nil, err
 	}
