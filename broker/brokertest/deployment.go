@@ -41,8 +41,11 @@ func New(t testing.TB, edit func(*policy.Document)) *Deployment {
 	if edit != nil {
 		edit(&doc)
 	}
-	if least := doc.FirstVersion(); least > 2 { // stay at version 2 if possible, so that older builds can read the policy
+	if least := doc.MinVersion(); least > 2 { // stay at version 2 if possible, so that older builds can read the policy
 		doc.V = least
+	}
+	if doc.HasSSO() {
+		doc.V = max(doc.V, policy.SSOVersion)
 	}
 	d.Chain = d.firstPolicy(doc)
 	return d

@@ -14,8 +14,8 @@ func RulesFor(version int) int {
 	return version + 1
 }
 
-// MinVersion returns the oldest policy format version that supports every field that the document uses. Documents are
-// written in that version, so that older brokers and hosts can keep reading the policy until it uses a newer feature.
+// MinVersion returns the oldest policy format version that supports every field that the document uses. A revision
+// raises an existing deployment's version only that far, so that older brokers and hosts can keep reading the policy.
 func (d *Document) MinVersion() int {
 	c := newChecker(d)
 	c.checkRules()
@@ -45,10 +45,6 @@ func (d *Document) HasSSO() bool {
 	return false
 }
 
-// FirstVersion returns the policy format version for a new deployment that starts with this document.
-func (d *Document) FirstVersion() int {
-	if d.HasSSO() {
-		return max(d.MinVersion(), SSOVersion)
-	}
-	return d.MinVersion()
-}
+// FirstVersion returns the policy format version that a new deployment starts with. It is always the newest, because
+// some protections need a recent version whichever features the policy uses.
+func (d *Document) FirstVersion() int { return Version }

@@ -23,7 +23,7 @@ func TestLostStewards(t *testing.T) {
 // lostStewards tests the custodians' recovery of a policy whose stewards are unavailable. people is the number of extra
 // users to add to the policy.
 func lostStewards(t *testing.T, people int) {
-	s := upWithShortGrace(t, "--unrecorded") // so that the policy starts below version 5
+	s := upWithShortGrace(t, "--unrecorded")
 	var hired strings.Builder
 	for i := range people {
 		key, err := statement.KeyOf(newKey(t).PublicKey())
@@ -123,13 +123,7 @@ func (s fullLab) stewardComesTooLate(t *testing.T, text string) {
 
 	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/early").Want(t, 3)
 	s.pim(t, "carol", "join", file).Want(t, 0) // by hand, because she did not see the announcement
-	// She also raises the policy to version 5, which the hosts and brokers report that they support.
-	s.Exec(t, "desk", "sed", "-i", `s|accounts: .deploy.$|&\n    sudo_from: deploy\n`+
-		`    sudo: [{as: root, commands: [/usr/bin/true]}]|`, "/tmp/rescue.yaml").Want(t, 0)
-	signed := s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/next").Want(t, 0).Err
-	if !strings.Contains(signed, "from revision 6 on, the policy permanently requires pim-ssh 0.3.0 or later") {
-		t.Errorf("carol's pim-ssh policy sign says\n%s", signed)
-	}
+	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/next").Want(t, 0)
 	s.pim(t, "carol", "policy", "apply", "/tmp/next").Want(t, 0)
 	s.wantFollowed(t, 6, "bob", "erin")
 	got := s.pim(t, "gwen", "show", s.ask(t, "alice", "db-admin@db1", "5m")).Want(t, 3).Err

@@ -17,10 +17,8 @@ import (
 // enrolments and removals that the key has signed so far, called its "pins". From then on, only those are valid. The
 // same is done for an operator's key that no longer meets the policy's MFA requirement.
 //
-// The asked argument is the --pin-hosts flag. Pins need version 5 of the policy format, which older programs cannot
-// read. So without the flag, pins are added only if the policy already has that version or a later one.
-//
-// Without the flag, a failure is only a warning, because stewards must always be able to remove an operator.
+// The asked argument is the --pin-hosts flag. Without it, a failure is only a warning, because stewards must always be
+// able to remove an operator.
 func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.Document, asked bool) (warning string, _ error) {
 	keys := lint.UnpinnedKeys(chain, next)
 	// Without --pin-hosts, skip the keys that an earlier revision already removed. Someone may have used such a key to
@@ -34,8 +32,14 @@ func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.D
 		return "", nil
 	}
 
-	err := errors.New("pinning requires release 0.3.0 on all hosts and brokers")
-	if asked || next.V >= 5 {
+	var err error
+	if !asked && next.V < pinsVersion { // checkReadable must not refuse a version that only the pins need
+		var obstacles []obstacle
+		if obstacles, err = j.obstacles(ctx, pinsVersion); len(obstacles) > 0 {
+			err = errors.New(obstacles[0].what)
+		}
+	}
+	if err == nil {
 		err = j.addPins(ctx, next, keys)
 	}
 	if err == nil || asked {

@@ -28,9 +28,8 @@ const partialSuffix = ".partial"
 
 // Help texts of the flags that several commands have.
 const (
-	upgradeUsage  = "use the SSO rules of release 0.4.0, which every host, broker and user then needs"
-	pinHostsUsage = "pin the hosts that former operators enrolled, so that their keys cannot add more (requires " +
-		"release 0.3.0 everywhere)"
+	upgradeUsage  = "switch to the newest policy version, which every host, broker and user must then be able to read"
+	pinHostsUsage = "pin the hosts that former operators enrolled, so that their keys cannot add more"
 )
 
 // RevisionFlags holds the flags and the argument of policy sign. The commands that propose and approve use a subset.
@@ -106,11 +105,15 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 		return Revision{}, err
 	}
 
+	if flags.upgrade {
+		next.V = policy.Version
+	} else if next.HasSSO() && !chain.Current().HasSSO() { // SSO never starts with its older, weaker rules
+		next.V = max(next.V, policy.SSOVersion)
+	}
 	unpinned, err := j.pinHosts(ctx, chain, &next, flags.pinHosts)
 	if err != nil {
 		return Revision{}, err
 	}
-	j.upgradeSSO(ctx, env, chain, &next, flags.upgrade)
 
 	r, err := newRevision(chain, next)
 	if err != nil {

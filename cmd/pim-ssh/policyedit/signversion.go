@@ -13,8 +13,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/hostview"
 )
 
-// firstCheckedVersion is the oldest policy version for which policy sign checks that hosts and brokers support it.
-const firstCheckedVersion = 5
+// pinsVersion is the policy version that added pins. Nobody checks whether hosts and brokers can read an older one.
+const pinsVersion = 5
 
 // firstRelease maps each version of the signed policy format to the first pim-ssh release that can read it. Messages
 // name the release, because users would confuse the format version with the "version: 1" in policy.yaml.
@@ -26,23 +26,17 @@ const MaxNamesPerLine = 20
 // obstacle is a reason why a policy version cannot be used yet.
 type obstacle struct{ what, next string }
 
-// checkReadable checks that all hosts and brokers can read the revision's version of the policy format.
-//
-// If the revision raises the version, a failed check is an error. A host that cannot read the policy would start no new
-// grants, and the version can never be lowered again.
-//
-// If the version stays the same, a failed check is only a warning. Such a revision makes nothing worse, and a dead host
-// must not hold up renewing the policy or removing a stolen key.
+// checkReadable refuses a revision that raises the version of the policy format, unless all hosts and brokers can read
+// it. A host that cannot read the policy would start no new grants, and the version can never be lowered again.
 func (j joined) checkReadable(ctx context.Context, env *cli.Env, r Revision, allowed bool) error {
 	version := r.doc.V
-	if version < firstCheckedVersion || r.doc.Revision == 1 { // a new deployment has no hosts or brokers yet
+	if version < pinsVersion || r.doc.Revision == 1 || version == r.before.Current().V {
 		return nil
 	}
 
 	release := firstRelease[version]
-	raises := version > r.before.Current().V
 	obstacles, err := j.obstacles(ctx, version)
-	if err != nil && raises {
+	if err != nil {
 		obstacles = []obstacle{{"cannot check which hosts and brokers can read it: " + err.Error(),
 			"sign as a steward who has joined the deployment, while the brokers are reachable"}}
 		// The check could not run. Continue anyway if someone else has already signed the revision, because that signer
@@ -54,38 +48,13 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r Revision, all
 		env.Term.Warn("this policy requires pim-ssh %s: %s", release, o.what)
 		env.Term.Info("  next: %s", o.next)
 	}
-
-	switch {
-	case !raises:
-	case len(obstacles) > 0 && !allowed:
+	if len(obstacles) > 0 && !allowed {
 		return cli.Denied("take the next steps above, or leave out the new features; to sign anyway, add --allow-unreadable",
 			"revision %d requires pim-ssh %s or later, and an older host would start no new grants", r.doc.Revision, release)
-	default:
-		env.Term.Info("from revision %d on, the policy permanently requires pim-ssh %s or later; users with an older "+
-			"client must upgrade it", r.doc.Revision, release)
 	}
+	env.Term.Info("from revision %d on, the policy permanently requires pim-ssh %s or later; users with an older "+
+		"client must upgrade it", r.doc.Revision, release)
 	return nil
-}
-
-// upgradeSSO raises the format version of a policy that uses SSO to policy.SSOVersion, if the steward passed --upgrade
-// (the asked argument).
-//
-// Older clients cannot read that version. So without the flag, the version is raised only if this revision is the one
-// that turns SSO on, and all hosts and brokers support the version.
-func (j joined) upgradeSSO(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document, asked bool) {
-	if next.V >= policy.SSOVersion || !next.HasSSO() {
-		return
-	}
-	if !asked && !chain.Current().HasSSO() {
-		obstacles, err := j.obstacles(ctx, policy.SSOVersion)
-		asked = err == nil && len(obstacles) == 0
-	}
-	if asked {
-		next.V = policy.SSOVersion
-		return
-	}
-	env.Term.Info("this revision keeps the SSO rules of release 0.3.0; once every host, broker and user has 0.4.0, " +
-		"run: pim-ssh policy renew --upgrade")
 }
 
 // obstacles queries the brokers for reasons why some hosts or brokers cannot read a policy version.
@@ -157,7 +126,8 @@ func hostObstacles(seen []hostview.Host, version int) []obstacle {
 		found = append(found, obstacle{text.Count(len(old), "host") + " cannot read it: " + JoinNames(old),
 			"upgrade pim-ssh-host on those hosts; pim-ssh host list shows each host's version"})
 	}
-	if len(silent) > 0 {
+	// Every supported release reads pins, so a silent host must not hold up the removal of an operator.
+	if len(silent) > 0 && version > pinsVersion {
 		found = append(found, obstacle{"cannot tell whether " + text.Count(len(silent), "host") +
 			" can read it: " + JoinNames(silent), "reconnect those hosts (run pim-hostd doctor there); for a machine that no " +
 			"longer exists, run: pim-ssh host remove HOST"})

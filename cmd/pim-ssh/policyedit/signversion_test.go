@@ -47,7 +47,7 @@ func TestOfManyOldHostsSomeAreNamed(t *testing.T) {
 }
 
 func TestEveryCheckedVersionNamesItsRelease(t *testing.T) {
-	for version := firstCheckedVersion; version <= policy.Version; version++ {
+	for version := pinsVersion; version <= policy.Version; version++ {
 		if firstRelease[version] == "" {
 			t.Errorf("version %d has no release", version)
 		}

@@ -314,7 +314,7 @@ func checkSSO(_ context.Context, c *cli.Connection) Result {
 	}
 	if c.Policy().V < policy.SSOVersion {
 		return missing("under the SSO rules of release 0.3.0, a user whose subject is wrong can approve their own request").
-			runAt("once every host, broker and user has 0.4.0", "pim-ssh policy renew --upgrade")
+			runAt("once every host, broker and user is upgraded", "pim-ssh policy renew --upgrade")
 	}
 	return present("the policy lists %s; no login was tested", cli.List(lists.SortedKeys(issuers)))
 }

@@ -103,7 +103,7 @@ func (r *report) checkToken(t trial) {
 			"the token has no %s claim, so groups could not be checked", entry.Groups)
 	}
 	if t.doc.V < policy.SSOVersion {
-		r.warning("provider", "once everyone has release 0.4.0, ask a steward to run: pim-ssh policy renew --upgrade",
+		r.warning("provider", "ask a steward to run: pim-ssh policy renew --upgrade",
 			"the policy has the SSO rules of release 0.3.0, which refuse more kinds of token")
 	}
 

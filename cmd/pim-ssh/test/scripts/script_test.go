@@ -23,6 +23,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/commands"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
@@ -113,6 +114,7 @@ func runScripts(t *testing.T, files []string) {
 			env.Defer(s.stop)
 			here, err := os.Getwd()
 			env.Setenv("MANUAL", filepath.Join(here, "../../../../packaging/doc"))
+			env.Setenv("POLICY_VERSION", strconv.Itoa(policy.Version))
 			env.Setenv("RULES", strconv.Itoa(event.Rules))
 			env.Setenv("NEXT_RULES", strconv.Itoa(event.Rules+1))
 			env.Setenv("TESTDATA", filepath.Join(here, "testdata"))
@@ -154,6 +156,7 @@ var scriptCommands = map[string]func(*testscript.TestScript, bool, []string){
 	"leftbehind":       withScript((*script).leftBehind),
 	"newhostkey":       withScript((*script).newHostKey),
 	"nextsecond":       nextSecond,
+	"olddeployment":    withScript((*script).oldDeployment),
 	"passkey":          withScript((*script).passkey),
 	"port":             port,
 	"provider":         withScript((*script).provider),
