@@ -116,16 +116,20 @@ func (c *Client) Update(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.warnOfExpiry()
+	c.WarnOfExpiry()
 	return nil
 }
 
 // expiryNotice is how far in advance users are warned that the policy will expire.
 const expiryNotice = 14 * statement.Day
 
-func (c *Client) warnOfExpiry() {
+// PolicyNeedsRenewal reports whether the saved policy has expired, or does so within two weeks.
+func (c *Client) PolicyNeedsRenewal() bool { return c.Policy().Expires <= c.Clock().Add(expiryNotice) }
+
+// WarnOfExpiry calls Config.Warn if the policy needs renewal, once for each revision. Update calls it too.
+func (c *Client) WarnOfExpiry() {
 	expires := c.Policy().Expires
-	if c.warnedOf == c.chain.Ref() || c.Clock().Add(expiryNotice) < expires {
+	if c.warnedOf == c.chain.Ref() || !c.PolicyNeedsRenewal() {
 		return
 	}
 	c.warnedOf = c.chain.Ref()

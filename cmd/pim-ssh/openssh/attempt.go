@@ -116,6 +116,7 @@ const maxChoices = 16
 // confirmed picks a login identity with choose(), and checks it with the brokers. If they report a change to the grant,
 // the policy or the host, it picks again.
 func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)) (identity, error) {
+	a.offerRenewal(ctx)
 	for range maxChoices {
 		id, err := choose()
 		if err == nil && id.grant == nil && a.takeHostNews(ctx) {
@@ -133,9 +134,6 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 			continue
 		}
 
-		if expires := a.Policy().Expires; expires <= a.Clock() {
-			a.warn("the policy expired at %s; hosts refuse all grants until the stewards renew it", a.Instant(expires))
-		}
 		if hasOption(a.ssh.args, tunnelOption()) && !slices.Contains(id.grant.Permit, policy.PortForwarding) {
 			a.warn("the role %s does not permit port forwarding, so the host will refuse this tunnel; "+
 				"use a role that has permit: [port-forwarding]", id.grant.Role)
