@@ -90,7 +90,7 @@ func (s team) followQuickstart(t *testing.T) {
 		"4. Log in": func(t *testing.T, follow func()) {
 			follow()
 			wantWords(t, s.As(t, "dave", "sh", "-c", "echo | ssh -W 127.0.0.1:22 root@db1").Out, "SSH-2.0")
-			s.As(t, "dave", "ssh", "-A", "root@db1", `test -S "$SSH_AUTH_SOCK" && sudo -nu nobody true`).Want(t, 0)
+			s.As(t, "dave", "ssh", "-A", "root@db1", `test -z "$SSH_AUTH_SOCK" && sudo -nu nobody true`).Want(t, 0)
 			wantWords(t, s.pim(t, "dave", "doctor").Want(t, 0).Out, "1. Recovery: the recovery key is still on this computer")
 			s.As(t, "dave", "sh", "-ec", "cd .config/pim-ssh; mv recovery-key recovery-key.txt /media/usb; chmod 755 /media/usb/*").Want(t, 0)
 		},

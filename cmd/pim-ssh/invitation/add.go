@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -149,10 +150,14 @@ func prepare(ctx context.Context, inv *invitation, o AddOptions) (ch change, err
 	for _, role := range o.Roles {
 		ch.roles = append(ch.roles, statement.RoleName(role))
 	}
-	isJoiner := !isListed && inv.user != policy.BackupJob
-	if roles := withoutBackupJob(doc.Roles); !o.HasRoles && isJoiner && len(roles) == 1 {
-		ch.roles = roles
+	// A new user gets the policy's only role without naming it, but only if it needs approval.
+	var unnamed []statement.RoleName
+	if roles := withoutBackupJob(doc.Roles); !o.HasRoles && !isListed && inv.user != policy.BackupJob && len(roles) == 1 {
+		unnamed = roles
 	}
+	ch.roles = append(ch.roles, lists.Keep(unnamed, func(name statement.RoleName) bool {
+		return !c.Policy().Roles[name].NeedsNoApproval()
+	})...)
 
 	if err := ch.checkLimits(ctx, c); err != nil {
 		return ch, err
@@ -163,8 +168,7 @@ func prepare(ctx context.Context, inv *invitation, o AddOptions) (ch change, err
 		}
 	}
 
-	// A user with limits must not become an approver, because that right has no limits.
-	if isJoiner && ch.limits == (limits{}) && len(withoutBackupJob(doc.People)) == 1 && doc.Roles[firstRole].Approvals.None {
+	if ch.couldApprove(c, unnamed) {
 		if !inv.isOpen() || startsAgain {
 			if inv.Approval, err = offerApproval(ctx, c, inv.user, o.Edit.Yes); err != nil {
 				return ch, err
@@ -172,6 +176,7 @@ func prepare(ctx context.Context, inv *invitation, o AddOptions) (ch change, err
 		}
 		if inv.Approval {
 			ch.approvers = []statement.Person{c.Person(), inv.user}
+			ch.roles = append(ch.roles, unnamed...)
 		}
 	}
 
@@ -207,12 +212,23 @@ func checkChange(ctx context.Context, c *cli.Connection, flags cli.EditFlags, ch
 	return policyedit.CheckEditable(ctx, c, flags, ch.apply)
 }
 
-// offerApproval asks whether the root role from pim-ssh init should require approval from now on. It is called when the
-// second user is added, because until then nobody could approve.
+// couldApprove reports whether the root role from pim-ssh init still needs no approval, and the change gives it to a user
+// who could approve the steward's requests. That is nobody with limits, because the right to approve has none.
+func (ch change) couldApprove(c *cli.Connection, unnamed []statement.RoleName) bool {
+	doc := c.Policy()
+	root := doc.Roles[firstRole]
+	if !root.Approvals.None || ch.limits != (limits{}) || ch.user == c.Person() || len(doc.EligibilityOf(ch.user, firstRole)) > 0 {
+		return false
+	}
+	joinsGroup := slices.ContainsFunc(ch.groups, func(group string) bool { return slices.Contains(root.Eligible, policy.Name(group)) })
+	return joinsGroup || slices.Contains(doc.Members(root.Eligible), ch.like) || slices.Contains(slices.Concat(ch.roles, unnamed), firstRole)
+}
+
+// offerApproval asks whether the root role from pim-ssh init should require approval from now on.
 func offerApproval(ctx context.Context, c *cli.Connection, user statement.Person, yes bool) (bool, error) {
-	card := term.Card{Title: fmt.Sprintf("With %s, there are two users, so %s can require approval", user, firstRole),
+	card := term.Card{Title: fmt.Sprintf("The role %s needs no approval; with %s, it can require one", firstRole, user),
 		Fields: []term.Field{
-			term.NewField("approvers", fmt.Sprintf("%s and %s approve each other's requests", c.Person(), user)),
+			term.NewField("approvers", fmt.Sprintf("%s and %s, but not of their own requests", c.Person(), user)),
 			term.NewField("effect", fmt.Sprintf("current grants for %s end, with their sessions", firstRole)),
 		}}
 	if yes {

@@ -90,9 +90,7 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 			if err := ch.limits.apply(e, doc, ch.user, role); err != nil {
 				return err
 			}
-		} else if isLimited(doc, ch.user, role) {
-			e.SetEligibility(role, policy.Eligibility{Who: policy.Name(ch.user)})
-		} else if !slices.Contains(doc.Members(doc.Roles[role].Eligible), ch.user) {
+		} else if len(doc.EligibilityOf(ch.user, role)) == 0 {
 			e.Append(name, "roles", string(role), "eligible")
 		}
 	}

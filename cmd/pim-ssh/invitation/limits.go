@@ -20,14 +20,15 @@ type limits struct {
 	Until statement.Time   `json:"until,omitzero"`
 }
 
-// checkLimits refuses limits that would not cover all that the command gives. It warns of hosts that the roles do not
-// reach, which is not an error because they may be enrolled later.
+// checkLimits refuses limits that would not cover all that the command gives, or that have already ended. It warns of
+// hosts that the roles do not reach, which is not an error because they may be enrolled later.
 func (ch change) checkLimits(ctx context.Context, c *cli.Connection) error {
 	if ch.limits == (limits{}) {
 		for _, role := range ch.roles {
-			if isLimited(c.Policy(), ch.user, role) {
-				c.Term.Warn("warning: this gives %s the role %s without an end, on all its hosts, instead of: %s; to keep a limit, "+
-					"add --until or --host", ch.user, role, c.Policy().EligibilityOf(ch.user, role)[0])
+			had := c.Policy().EligibilityOf(ch.user, role)
+			if len(had) > 0 && !slices.Contains(c.Policy().EligiblePeople(role, c.Clock()), ch.user) {
+				return cli.Usage("add --until DATE; to remove the limit, run: pim-ssh policy edit",
+					"the role %s has ended for %s", role, had[0])
 			}
 		}
 		return nil
@@ -50,12 +51,6 @@ func (ch change) checkLimits(ctx context.Context, c *cli.Connection) error {
 		}
 	}
 	return nil
-}
-
-// isLimited reports whether a user's only entry in a role is their own, and has dates or hosts.
-func isLimited(doc *policy.Document, user statement.Person, role statement.RoleName) bool {
-	return len(doc.EligibilityOf(user, role)) == 1 &&
-		slices.ContainsFunc(doc.Roles[role].Dated, func(e policy.Eligibility) bool { return e.Who == policy.Name(user) })
 }
 
 // apply replaces the user's own entry in a role's eligible list with one that has these limits.

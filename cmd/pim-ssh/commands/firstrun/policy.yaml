@@ -28,7 +28,7 @@ roles:
     hosts: any
     accounts: [root]
     sudo: [{as: root, commands: [ALL]}]
-    permit: [port-forwarding, agent-forwarding]
+    permit: [port-forwarding]
     eligible: [@admin@]
     approvals: none
     plain_key: true

@@ -56,7 +56,7 @@ func addCommand(env *cli.Env) *cobra.Command {
 	}
 
 	flags := add.Flags()
-	flags.StringSliceVar(&o.Roles, "role", nil, "make the user eligible for this `ROLE` (default: the policy's role, if it has only one)")
+	flags.StringSliceVar(&o.Roles, "role", nil, "make the user eligible for this `ROLE` (default: the policy's only role, if it needs approval)")
 	flags.StringSliceVar(&hosts, "host", nil, "limit the roles to this `HOST`")
 	flags.StringVar(&until, "until", "", "end the roles after this `DATE` in UTC, such as 2027-03-31 or 14d")
 	flags.StringSliceVar(&o.Groups, "group", nil, "add the user to this `GROUP`, which is created unless its name looks like a typo")
