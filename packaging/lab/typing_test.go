@@ -51,6 +51,7 @@ const typedPassphrase = "four words without meaning"
 var answers = map[*regexp.Regexp]string{
 	regexp.MustCompile(`\[Y/n\] $`):                                 "",
 	regexp.MustCompile(`\(yes/no/\[fingerprint\]\)\? $`):            "yes",
+	regexp.MustCompile(`leaves it here\): $`):                       "",
 	regexp.MustCompile(`\[y/N\] $`):                                 "y",
 	regexp.MustCompile(`((?i:passphrase)[^\n]*|the same again): $`): typedPassphrase,
 	regexp.MustCompile(`enter a reason.*: $`):                       "trying it out",

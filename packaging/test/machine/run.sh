@@ -147,6 +147,11 @@ protect() {
   readme 'sudo pim-brokerd setup --address 203.0.113.5:7443'
   await_success
   readme 'pim-ssh init CODE'
+  expect '\[y/N\]'
+  type_line y
+  answered=1
+  expect 'folder for the recovery key'
+  type_line ''
   await_success
   readme 'pim-ssh host add db1'
   await_success

@@ -66,7 +66,8 @@ func Command(env *cli.Env) *cobra.Command {
 
 The command writes and signs a first policy.yaml, hands it to the broker, and configures ssh. The
 policy makes you the admin, and lets you request root on every host without approval. The command
-also creates an SSH key if you have none, and a recovery key that you must move offline.
+also creates an SSH key if you have none, and a recovery key that you must move offline. On a
+terminal, it asks for a folder, such as a USB stick.
 
 If it is interrupted, run it again.`,
 		Example: "  pim-ssh init pim1.broker.b1:7443.mfrgg…\n\n" +
@@ -87,7 +88,7 @@ If it is interrupted, run it again.`,
 
 	cmd.Flags().StringVar(&r.person, "user", "", "your `USER` name in the policy (default: your login name)")
 	cmd.Flags().StringVar(&r.key, "key", "", "sign with `KEY`: a file, or SHA256:… in the ssh-agent (default: your key in ~/.ssh)")
-	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation, or for a new key's passphrase")
+	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "ask no questions, not even for a new key's passphrase")
 	return cmd
 }
 
@@ -241,12 +242,15 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 		r.Term.Info("the policy is in %s; pim-ssh doctor lists what is missing", r.policyFile)
 	}
 	if !filecheck.IsMissing(r.recoveryFile) {
-		result.RecoveryKey = r.recoveryFile
 		if err := writeRecoveryNote(c, r.recoveryFile, b.Entry().Address); err != nil {
 			return err
 		}
 		r.Term.Warn("\n%s %s\nIt has no passphrase, opens every enforcing host, and can replace your own key. Put it on a USB "+
 			"stick in a safe place, together with recovery-key.txt, which says how to use it.", term.Strong("Move the recovery key offline:"), r.recoveryFile)
+		if err := r.askForFolder(ctx); err != nil {
+			return err
+		}
+		result.RecoveryKey = r.recoveryFile
 	}
 
 	if r.JSON() {

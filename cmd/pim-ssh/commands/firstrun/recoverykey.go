@@ -4,7 +4,9 @@ import (
 	"context"
 	_ "embed"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -60,4 +62,45 @@ var recoveryNote string
 func writeRecoveryNote(c *cli.Connection, keyFile, brokerAddress string) error {
 	values := strings.NewReplacer("@deployment@", c.Chain().Deployment().String()+"@"+brokerAddress, "@admin@", string(c.Person()))
 	return cli.WriteFile(keyFile+".txt", []byte(values.Replace(recoveryNote)), 0o644)
+}
+
+// askForFolder asks where to put the recovery key and moves it there, unless nobody is at a terminal.
+func (r *initRun) askForFolder(ctx context.Context) error {
+	for !r.yes && r.MayAsk() {
+		folder, err := r.Term.Ask(ctx, "folder for the recovery key (Enter leaves it here)")
+		if err != nil || folder == "" {
+			return err
+		}
+		if below, inHome := strings.CutPrefix(folder, "~/"); inHome {
+			folder = filepath.Join(r.Getenv("HOME"), below)
+		}
+
+		moved := filepath.Join(folder, breakglasskit.RecoveryKeyFile)
+		err = moveRecoveryKey(r.recoveryFile, moved)
+		if err == nil {
+			r.Term.Info("the recovery key is now %s", moved)
+			return nil
+		}
+		r.Term.Warn("cannot move the recovery key to %s: %s", folder, err)
+	}
+	return nil
+}
+
+// moveRecoveryKey moves the key and its note, usually to another file system. It does not create the folder, because a
+// missing one is probably a stick that is not mounted.
+func moveRecoveryKey(from, to string) error {
+	if !filecheck.IsMissing(to) {
+		return errors.New("choose a folder that has no " + breakglasskit.RecoveryKeyFile + " yet")
+	}
+	for _, suffix := range []string{".txt", ""} {
+		data, err := os.ReadFile(from + suffix)
+		if err != nil {
+			return err
+		}
+		if err := atomicfile.Write(to+suffix, data, 0o600); err != nil {
+			return err
+		}
+	}
+	keys.Protect(to)
+	return errors.Join(os.Remove(from), os.Remove(from+".txt"))
 }
