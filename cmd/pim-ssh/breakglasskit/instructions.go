@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/lists"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 )
 
@@ -64,13 +65,16 @@ func (k Kit) whoCanLogIn() string {
 
 // withoutTheFolder returns the instructions for logging in without the kit's files. The command uses a HostKeyAlias
 // that is in no known_hosts file. ssh therefore always asks for the server's fingerprint, and cannot refuse because of
-// an outdated host key.
+// an outdated host key. It names the algorithms, because ssh's own preference depends on its version.
 func (k Kit) withoutTheFolder() []string {
+	algorithms := strings.Replace(strings.Join(k.hostKeyTypes(), ","), ssh.KeyAlgoRSA, ssh.KeyAlgoRSASHA512, 1)
+	command := "ssh -F none -o IdentitiesOnly=yes -o HostKeyAlias=new-server -o UserKnownHostsFile=/dev/null " +
+		"-o HostKeyAlgorithms=" + algorithms
 	return slices.Concat(
 		[]string{
 			"  Get the server's ADDRESS and SHA256:… fingerprint from the list, its console",
 			"  or boot log, or an operator (\"pim-ssh breakglass kit SERVER\" works offline)."},
-		typedLine(k.line("ssh -F none -o IdentitiesOnly=yes -o HostKeyAlias=new-server -o UserKnownHostsFile=/dev/null")+" "+string(policy.BreakglassAccount)+"@ADDRESS"),
+		typedLine(k.line(command)+" "+string(policy.BreakglassAccount)+"@ADDRESS"),
 		[]string{
 			"  When ssh asks, type the fingerprint instead of yes. Without it, typing yes",
 			"  reveals no key, but the server could be fake: enter no passwords or secrets."})
@@ -88,12 +92,12 @@ func typedLine(command string) []string {
 	return lines
 }
 
-// wrapped breaks a line that is longer than the sheet is wide.
+// wrapped breaks a line so that it fits the sheet, even as an indented command that is continued.
 func wrapped(text string) []string {
 	var lines []string
 	line := ""
 	for _, word := range strings.Fields(text) {
-		if line != "" && len(line)+1+len(word) > sheetColumns-len(commandIndent) {
+		if line != "" && len(line)+1+len(word) > sheetColumns-len(commandIndent+` \`) {
 			lines = append(lines, line)
 			line = ""
 		}
@@ -174,8 +178,7 @@ func (k Kit) refusals() []string {
 		"  REMOTE HOST IDENTIFICATION HAS CHANGED, Host key verification failed",
 		"      The server is newer than this page, or is fake. See the next section.",
 		"  Could not resolve hostname: type the server's ADDRESS instead of its name.",
-		"  The authenticity of host … can't be established: it is not in the list. Type",
-		"      its fingerprint instead of yes. The next section says where to get it.",
+		"  The authenticity of host … can't be established: see the next section.",
 		"  Connection timed out, No route to host",
 		"      The server is off or unreachable. To try another of its addresses, add",
 		"      -o HostName=ADDRESS to the ssh command.",
@@ -192,25 +195,18 @@ func (k Kit) servers() []string {
 	}
 	var lines []string
 	for _, host := range k.Hosts {
-		lines = append(lines, host.lines(min(widest, 14), k.keyType)...)
+		lines = append(lines, host.lines(min(widest, 14), k.fingerprint(host))...)
 	}
 	return lines
 }
 
 // lines formats the host's name, host key fingerprint and addresses, on one line if they fit.
-//
-// ssh normally shows the fingerprint of the Ed25519 host key, but shows the ECDSA one if the client or the server is in
-// FIPS mode. So if the deployment uses ECDSA, both fingerprints are listed.
-func (h Host) lines(width int, keyType statement.KeyType) []string {
+func (h Host) lines(width int, fingerprint string) []string {
 	addresses := strings.Join(h.Addresses, " ")
-	usual := h.fingerprint(statement.Ed25519)
-	lines := []string{fmt.Sprintf("  %s", h.Name), "      " + usual}
-	whole := fmt.Sprintf("  %-*s  %s  %s", width, h.Name, usual, addresses)
-	if other := h.fingerprint(statement.ECDSA); keyType == statement.ECDSA && other != usual {
-		lines = append(lines, "   or "+other)
-	} else if len(whole) <= sheetColumns {
+	if whole := fmt.Sprintf("  %-*s  %s  %s", width, h.Name, fingerprint, addresses); len(whole) <= sheetColumns {
 		return []string{whole}
 	}
+	lines := []string{"  " + string(h.Name), "      " + fingerprint}
 	for _, line := range wrapped(addresses) {
 		lines = append(lines, "      "+line)
 	}

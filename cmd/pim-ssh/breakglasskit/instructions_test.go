@@ -63,7 +63,7 @@ func TestThePageForCustodiansFitsOneSheet(t *testing.T) {
 				text += rest.text()
 			}
 			for _, host := range k.Hosts {
-				if !strings.Contains(text, host.fingerprint(statement.Ed25519)) || !strings.Contains(text, host.Addresses[0]) {
+				if !strings.Contains(text, host.keys[0].Fingerprint()) || !strings.Contains(text, host.Addresses[0]) {
 					t.Errorf("%s is missing", host.Name)
 				}
 			}

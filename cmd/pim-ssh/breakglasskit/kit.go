@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/lists"
@@ -240,10 +242,21 @@ func lastingHosts(known map[statement.HostName]client.Host) []statement.HostName
 		func(name statement.HostName) bool { return known[name].Token.Pool != "" })
 }
 
-// fingerprint returns the host key fingerprint that ssh shows on the first login, given the key type that ssh prefers.
-func (h Host) fingerprint(preferred statement.KeyType) string {
-	at := slices.IndexFunc(h.keys, func(key statement.Key) bool { return key.Type() == preferred.Algorithm() })
-	return h.keys[max(at, 0)].Fingerprint()
+// hostKeyTypes returns the types of host keys in the order in which the sheet's command asks for them. A deployment
+// that uses ECDSA may have machines in FIPS mode, which refuse Ed25519.
+func (k Kit) hostKeyTypes() []string {
+	if k.keyType == statement.ECDSA {
+		return []string{ssh.KeyAlgoECDSA256, ssh.KeyAlgoRSA, ssh.KeyAlgoED25519}
+	}
+	return []string{ssh.KeyAlgoED25519, ssh.KeyAlgoECDSA256, ssh.KeyAlgoRSA}
+}
+
+// fingerprint returns the host key fingerprint that the sheet's command shows.
+func (k Kit) fingerprint(h Host) string {
+	types := k.hostKeyTypes()
+	return slices.MinFunc(h.keys, func(a, b statement.Key) int {
+		return slices.Index(types, a.Type()) - slices.Index(types, b.Type())
+	}).Fingerprint()
 }
 
 // WriteForSSH writes the kit's files for ssh, such as known_hosts, to dir.

@@ -68,7 +68,7 @@ func drillCommand(env *cli.Env) *cobra.Command {
 }
 
 func drill(ctx context.Context, env *cli.Env, names []string, flags sessionFlags) error {
-	seen := refreshHosts(ctx, env)
+	seen, _ := refreshHosts(ctx, env)
 	k, err := breakglasskit.New(ctx, env, names)
 	if err != nil {
 		return err

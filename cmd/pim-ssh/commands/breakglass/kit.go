@@ -31,7 +31,10 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			"  pim-ssh breakglass kit --check --dir /media/usb/break-glass",
 		ValidArgsFunction: cli.Complete(env, savedHosts),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			refreshHosts(cmd.Context(), env)
+			// Saved copies can be as old as the kit, so they cannot show that it is up to date.
+			if _, err := refreshHosts(cmd.Context(), env); err != nil && check {
+				return err
+			}
 			k, err := breakglasskit.New(cmd.Context(), env, args)
 			if err != nil {
 				return err
@@ -84,15 +87,15 @@ type kitJSON struct {
 }
 
 // refreshHosts updates the saved policy and hosts, which breakglasskit.New reads, from the brokers. It returns the hosts with
-// their status. If no broker answers, it returns none, and the kit uses the last saved copies.
-func refreshHosts(ctx context.Context, env *cli.Env) []hostview.Host {
+// their status. If that fails it warns, because most callers continue with the saved copies.
+func refreshHosts(ctx context.Context, env *cli.Env) ([]hostview.Host, error) {
 	c, err := env.Connect(ctx)
 	var seen []hostview.Host
 	if err == nil {
 		seen, err = hostview.List(ctx, c)
 	}
 	if err != nil && ctx.Err() == nil {
-		env.Term.Warn("cannot update the policy and the host list, so the kit uses the last saved copies: %s", err)
+		env.Term.Warn("cannot update the saved policy and host list: %s", err)
 	}
-	return seen
+	return seen, err
 }

@@ -107,7 +107,7 @@ func kitToOpen(ctx context.Context, env *cli.Env, host string, flags sessionFlag
 
 	if known, _ := c.KnownHosts(host); len(known) == 0 { // the host may have enrolled since the last update
 		limited, cancel := context.WithTimeout(ctx, 15*time.Second)
-		refreshHosts(limited, env)
+		_, _ = refreshHosts(limited, env)
 		cancel()
 	}
 
