@@ -81,8 +81,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		warnOfListedLabels(c, body)
 		old, proof, there := tokenIn(path)
 		if there && old.Deployment != c.Chain().Deployment() && old.Expires > env.Clock() {
-			env.Term.Warn("warning: %s gets no token, because %s is for another deployment; choose another folder with --out", body.Name, path)
-			continue
+			return cli.Invalid("choose another folder with --out", "%s is for another deployment", path)
 		}
 		isSpent := old.Expires <= env.Clock() || old.Created <= removed[body.Name].At || !isAccepted(c, proof, blocked)
 		if there && isSpent {
