@@ -176,6 +176,9 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 	if !c.blocks.IsZero() {
 		request.Header.Set(HeaderBlocks, c.blocks.String())
 	}
+	if request.URL.Path == "/v1/policy" {
+		request = proving(request, c.known)
+	}
 	return request, nil
 }
 

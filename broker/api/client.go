@@ -58,6 +58,9 @@ type Config struct {
 	Skip   int
 	Blocks statement.Hash // a host's digest of its blocked keys; see HeaderBlocks
 	Newest statement.Hash // the hash of a host's newest policy revision; see HeaderPolicy
+	// Known is the hash of any policy revision, usually the deployment ID. A client without a Reader or an Identity
+	// needs it to read a private policy. It is never sent; see ProveKnown.
+	Known statement.Hash
 
 	// Dial opens the connections that TLS runs over. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -76,6 +79,7 @@ type Client struct {
 	reader    *Reader
 	blocks    statement.Hash
 	newest    statement.Hash
+	known     statement.Hash
 	unpacks   bool // request policy revisions in packed form; see HeaderPacked
 	http      *http.Client
 	transport *http.Transport
@@ -138,8 +142,8 @@ func NewClient(config Config) (*Client, error) {
 		}}
 
 	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, blocks: config.Blocks, newest: config.Newest,
-		reader: config.Reader,
-		http:   httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
+		reader: config.Reader, known: config.Known,
+		http: httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
 	c.hinted.Store(-1)
 	first := (int(firstBroker(config.Identity, len(addresses))) + config.Skip) % len(addresses)
 	c.first.Store(int32(first))

@@ -13,7 +13,7 @@ import (
 type Login struct {
 	Phase  broker.Phase        `json:"phase,omitzero"` // the grant's phase; empty if there is no such grant on this host
 	Token  statement.Hash      `json:"token,omitzero"` // hash of the host's enrolment token; zero if the host is not enrolled
-	Policy statement.PolicyRef `json:"policy"`
+	Policy statement.PolicyRef `json:"policy"`         // without the hash if the policy is private
 
 	Refusal  HostRefusal `json:"refusal,omitzero"`  // why the host would refuse a login under this role now
 	Restored bool        `json:"restored,omitzero"` // the grant has ended because the brokers were since restored from a backup

@@ -53,7 +53,7 @@ const (
 func Routes() []Route {
 	return []Route{
 		{"GET /v1/policy", []string{"after"}, Anyone, 0,
-			"the signed policy revisions that are newer than the parameter after"},
+			"the signed policy revisions after a given one; if the policy is private, only for a user, a host, or with HeaderKnows"},
 		{"POST /v1/statements", nil, Anyone, MaxPolicyBody,
 			"submits one signed message; its signature identifies the caller"},
 		{"GET /v1/whoami", nil, Person, 0, "who the caller is in the current policy"},
@@ -123,7 +123,7 @@ func Routes() []Route {
 			"this broker's archive snapshot, as a gzip file"},
 		{"GET /v1/cluster", []string{"links"}, OperatorAuditorOrSteward, 0,
 			"the brokers: which one is the leader, which vote, which answer, and how far behind each one is"},
-		{"GET /v1/setup", nil, Anyone, 0, "this broker's name, public keys, deployment and disk ID"},
+		{"GET /v1/setup", nil, Anyone, 0, "this broker's name, public keys and disk ID, and whether it has a deployment"},
 		{"GET /healthz", nil, Anyone, 0, "whether this broker can answer"},
 		{"GET /v1/alerts", []string{"after", "all"}, OperatorOrAuditor, 0,
 			"open alerts after an id; all=true includes acknowledged ones"},
@@ -197,8 +197,8 @@ const (
 // request from being forwarded again.
 const HeaderPassed = "PIM-Passed"
 
-// HeaderLeader has the leader's address in the response to a forwarded request. A user's client tries that address
-// next.
+// HeaderLeader has the leader's address in the response to a forwarded request that the leader accepted. A user's
+// client tries that address next.
 const HeaderLeader = "PIM-Leader"
 
 // HeaderRules is the newest rules version that the caller supports. Responses omit the fields that later versions

@@ -36,7 +36,7 @@ type Setup struct {
 	// Identifies the join code that the broker accepts; set until the broker has a policy.
 	Verifier   statement.Hash `json:"verifier,omitzero"`
 	Now        statement.Time `json:"now,omitzero" since:"8"` // the broker's clock; set until the broker has a policy
-	Deployment statement.Hash `json:"deployment,omitzero"`    // set once the broker has a policy
+	Deployment statement.Hash `json:"deployment,omitzero"`    // set once the broker has a policy; see ShownDeployment
 	// The random ID of the broker's storage, which an operator needs to add the broker to the cluster. It is set once
 	// the broker has a policy.
 	Disk statement.Disk `json:"disk,omitzero"`
@@ -95,13 +95,18 @@ func (b *InvitedBroker) Entry() policy.Broker {
 // IsWaiting reports whether the broker has no policy yet.
 func (b *InvitedBroker) IsWaiting() bool { return b.Deployment.IsZero() }
 
+// BelongsTo reports whether the broker has the policy of the given deployment.
+func (b *InvitedBroker) BelongsTo(deployment statement.Hash) bool {
+	return b.Deployment == deployment || b.Deployment == masked(deployment)
+}
+
 // CheckJoinCode returns an error unless the broker would accept a policy from the holder of the join code.
 func (b *InvitedBroker) CheckJoinCode(now statement.Time) error {
 	switch {
 	case !b.IsWaiting():
 		return broker.Refusef(broker.Conflict, "to use that deployment, ask its admin to run pim-ssh user add NAME; if nobody "+
 			"you know set it up, stop the broker, move /var/lib/pim-ssh/broker away, and run pim-brokerd setup again",
-			"this join code has already been used: broker %s belongs to deployment %s", b.Name, b.Deployment)
+			"this join code has already been used: broker %s belongs to another deployment", b.Name)
 	case b.Verifier != invite.Verifier(b.line.Password()):
 		return broker.Refusef(broker.Denied, "use the join code that pim-brokerd setup printed last",
 			"this join code is no longer valid, because broker %s has printed a newer one", b.Name)
@@ -134,7 +139,7 @@ func (b *InvitedBroker) HandOver(ctx context.Context, handover Handover) error {
 	var now Setup
 	err = readAnswer(response, &now)
 	if broker.KindOf(err) == broker.Missing { // the broker has received a policy since MeetBroker
-		return broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this join code has just been used")
+		return broker.Refusef(broker.Conflict, "run this command again", "this join code has just been used")
 	}
 	b.Deployment = now.Deployment
 	b.Disk = now.Disk

@@ -29,7 +29,7 @@ func IsWrongBroker(err error) bool { return errors.Is(err, errWrongBroker) }
 
 // UnverifiedPolicies fetches newer policy revisions from whoever answers at each broker's address. It is for a caller
 // whose policy is so old that it has none of the brokers' current keys. It accepts any TLS key and presents none, which
-// is safe because policies are public and signed by the stewards. The caller must verify them with policy.Chain.
+// is safe because the stewards sign each revision. The caller must verify them with policy.Chain.
 func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func(Policies)) {
 	unpinned := c.unpinned()
 	defer unpinned.Close()
@@ -50,10 +50,10 @@ func (c *Client) FindFork(ctx context.Context, chain policy.Chain) *policy.Fork 
 }
 
 // UnverifiedPoliciesAt is like Client.UnverifiedPolicies, for a caller that has no policy yet and knows only one broker
-// address. The proxy argument works like Config.Proxy. The revisions may be returned as deltas; see
-// Client.PackedPolicies.
-func UnverifiedPoliciesAt(ctx context.Context, address, proxy string, after uint64) ([]statement.Proof, error) {
-	c, err := NewClient(Config{Proxy: proxy,
+// address. The proxy and known arguments work as in Config. The revisions may be returned as deltas; see
+// Client.PackedPolicies. A server that refuses the caller counts as one that has no revisions.
+func UnverifiedPoliciesAt(ctx context.Context, address, proxy string, known statement.Hash, after uint64) ([]statement.Proof, error) {
+	c, err := NewClient(Config{Proxy: proxy, Known: known,
 		Policy: &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{"": {Address: address}}}})
 	if err != nil {
 		return nil, err
@@ -61,6 +61,9 @@ func UnverifiedPoliciesAt(ctx context.Context, address, proxy string, after uint
 	unpinned := c.unpinned()
 	defer unpinned.Close()
 	answer, err := unpinned.PackedPolicies(ctx, after)
+	if broker.KindOf(err) == broker.Denied {
+		return nil, nil
+	}
 	// Replace the usual hint, which suggests setting PIM_SSH_BROKER. That variable has no effect on a join code's
 	// address.
 	if unavailable(err) {
@@ -78,7 +81,7 @@ func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions
 		if after > 0 {
 			progress(after)
 		}
-		return UnverifiedPoliciesAt(ctx, line.Address, "", after)
+		return UnverifiedPoliciesAt(ctx, line.Address, "", line.Pin, after)
 	})
 }
 
@@ -86,6 +89,7 @@ func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions
 func (c *Client) unpinned() *Client {
 	u := c.As(nil)
 	u.blocks = statement.Hash{}
+	u.newest = statement.Hash{}
 	u.timeout = answerTimeout
 	u.transport = c.transport.Clone()
 	u.transport.DialTLSContext = nil // Drop the dialer for hosts, which would check the broker's key and present the host's key.

@@ -148,7 +148,7 @@ func (c *Client) brokers() (*api.Client, error) {
 		return c.unsignedReads, nil
 	}
 	var err error
-	c.unsignedReads, err = api.NewClient(api.Config{Policy: c.Policy(), Address: c.config.Broker})
+	c.unsignedReads, err = api.NewClient(api.Config{Policy: c.Policy(), Address: c.config.Broker, Known: c.chain.Deployment()})
 	return c.unsignedReads, err
 }
 

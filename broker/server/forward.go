@@ -42,7 +42,9 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 				"the leader did not respond: %w", err)
 		}
 
-		w.Header().Set(api.HeaderLeader, leader.Address)
+		if answer.Status() == http.StatusOK { // a refusal may be for a stranger
+			w.Header().Set(api.HeaderLeader, leader.Address)
+		}
 		s.logFailure(r, answer.Write(w))
 		return true, nil
 	}

@@ -19,7 +19,7 @@ import (
 
 // login answers GET /v1/login/{hash}/{host} with a grant's status on a host. The call is not signed. Instead, the
 // caller must know the full hash of the access request, which acts as a password. With a wrong hash, the response has
-// only the current policy revision, which is public.
+// only the current policy revision.
 func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	hash, err := statement.ParseHash(r.PathValue("hash"))
 	if err != nil {
@@ -35,6 +35,9 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var fleet hostsearch.Fleet
 	err = s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
 		answer.Policy = state.Chain().Ref()
+		if api.IsPrivate(state.Chain()) {
+			answer.Policy.Hash = statement.Hash{}
+		}
 		doc = state.Chain().Current()
 		found, _ := state.Request(broker.StemOf(hash).Request())
 		if found.Grant == nil || subtle.ConstantTimeCompare(found.Grant.Request[:], hash[:]) != 1 ||

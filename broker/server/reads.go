@@ -65,7 +65,7 @@ type afterUnlock func() (any, error)
 // show progress.
 const packedAtOnce = 250
 
-// policy answers GET /v1/policy. It needs no authentication, and clients verify the revisions' signatures themselves.
+// policy answers GET /v1/policy. Clients verify the revisions' signatures themselves.
 func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	after, _, err := number(r, "after")
 	if err != nil {
@@ -74,12 +74,19 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 
 	var chain policy.Chain
 	var announced fsm.Announced
-	var is bool
+	var is, isHost bool
+	key, _ := hostKey(r)
 	if err := s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
 		chain = state.Chain()
 		announced, is = state.Announced()
+		_, isHost = state.HostOf(key)
 	}); err != nil {
 		return nil, err
+	}
+	if api.IsPrivate(chain) && !isHost {
+		if err := s.checkPolicyReader(r, chain); err != nil {
+			return nil, err
+		}
 	}
 
 	var unpack policy.Chain
@@ -103,7 +110,7 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	return nil, nil
 }
 
-// writePolicies streams api.Policies one revision at a time to limit memory use, because anyone may request all
+// writePolicies streams api.Policies one revision at a time to limit memory use, because a caller may request all
 // revisions and then read slowly.
 func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies, unpack policy.Chain) error {
 	w.Header().Set("Content-Type", "application/json")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 )
@@ -31,6 +32,27 @@ func followerAnswersAsTheLeader(t *testing.T, r *testCluster) {
 		_, second := r.submit(leader, try.proof)
 		if broker.KindOf(first) != try.kind || broker.KindOf(second) != try.kind || first.Error() != second.Error() {
 			t.Errorf("%s: the follower says %v, the leader %v", name, first, second)
+		}
+	}
+}
+
+// leaderIsNamedOnlyAfterSuccess checks that a follower does not give a stranger the leader's address.
+func leaderIsNamedOnlyAfterSuccess(t *testing.T, r *testCluster) {
+	stranger := brokertest.New(t, nil)
+	follower := r.deployment.Chain.Current().Brokers[r.follower()]
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+		TLSClientConfig: api.ClientTLS(api.ProtocolHTTP, []statement.Key{follower.Identity}, nil)}}
+	for isKnown, request := range map[bool]statement.Proof{
+		true:  r.newRequest("alice"),
+		false: stranger.SignRequest("alice", "web-deploy", "web1", 60, stranger.Keys["alice"], nil),
+	} {
+		body, err := json.Marshal(request)
+		r.must(err)
+		answer, err := client.Post("https://"+follower.Address+"/v1/statements", "application/json", bytes.NewReader(body))
+		r.must(err)
+		answer.Body.Close()
+		if leader := answer.Header.Get(api.HeaderLeader); (leader != "") != isKnown {
+			t.Errorf("the answer with status %d names the leader %q", answer.StatusCode, leader)
 		}
 	}
 }

@@ -18,6 +18,7 @@ func TestThreeBrokersAnswerAsOne(t *testing.T) {
 	newTestCluster(t).steps(
 		step{"any takes a write and all show it", everyBrokerTakesWrites},
 		step{"a follower's answer is the leader's own", followerAnswersAsTheLeader},
+		step{"a follower names the leader only after a success", leaderIsNamedOnlyAfterSuccess},
 		step{"every broker knows how a host is", everyBrokerKnowsAHostsState},
 		step{"what was passed on is not passed on again", requestsAreForwardedOnce},
 		step{"only a broker's key speaks raft", onlyBrokerKeysSpeakRaft},

@@ -152,7 +152,7 @@ func (w *waitingBroker) admit(r *http.Request) (api.Setup, error) {
 	case err != nil:
 		return own, err
 	case w.accepted != nil:
-		return own, broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this join code has just been used")
+		return own, broker.Refusef(broker.Conflict, "run this command again", "this join code has just been used")
 	case invite.Verifier(r.Header.Get(api.HeaderPassword)) != invited.Verifier:
 		return own, broker.Refusef(broker.Denied, hint, "this is not the join code that the broker printed last")
 	case clock() >= invited.Expires:
@@ -182,7 +182,7 @@ func (w *waitingBroker) handOver(out http.ResponseWriter, r *http.Request) {
 		own, err = w.accept(own, handover)
 	}
 	if err == nil {
-		w.log.Info("accepted its first policy", "broker", own.Name, "deployment", own.Deployment, "from", r.RemoteAddr)
+		w.log.Info("accepted its first policy", "broker", own.Name, "from", r.RemoteAddr)
 	}
 	w.answer(out, own, err)
 }
@@ -222,7 +222,7 @@ func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup,
 	}
 
 	own.Verifier = statement.Hash{}
-	own.Deployment = chain.Deployment()
+	own.Deployment = api.ShownDeployment(chain)
 	w.accepted = &own
 	return own, nil
 }

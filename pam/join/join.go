@@ -123,7 +123,7 @@ func (m *Machine) history(ctx context.Context, line invite.Line) (policy.Chain, 
 		if after > 0 {
 			m.Log.Info("verifying the policy history", "revisions", after)
 		}
-		return m.Uplink.PoliciesAt(ctx, cmp.Or(m.Broker, line.Address), after)
+		return m.Uplink.PoliciesAt(ctx, link.Route{Address: cmp.Or(m.Broker, line.Address), Known: line.Pin}, after)
 	})
 }
 

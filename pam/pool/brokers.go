@@ -11,7 +11,7 @@ import (
 )
 
 func (m *Machine) open(ctx context.Context, chain policy.Chain) (*link.Client, error) {
-	return m.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: m.Broker}, nil)
+	return m.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: m.Broker, Known: chain.Deployment()}, nil)
 }
 
 // submit sends this machine's enrolment message to the brokers. The message is signed with both the token's secret and

@@ -101,7 +101,7 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 	case link.OpMetrics:
 		return s.ServeMetrics(ctx, call.Endpoint, newAgentClient(conn, cancel).scrape)
 	case link.OpPoliciesAt:
-		proofs, err := api.UnverifiedPoliciesAt(ctx, call.Route.Address, call.Proxy, *cmp.Or(call.After, new(uint64)))
+		proofs, err := api.UnverifiedPoliciesAt(ctx, call.Route.Address, call.Proxy, call.Route.Known, *cmp.Or(call.After, new(uint64)))
 		return done(conn, proofs, err)
 	}
 
@@ -136,7 +136,7 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 // later calls. The session lasts until ctx ends.
 func (s *Server) open(ctx context.Context, conn net.Conn, root *agentClient, call link.Call) error {
 	config := api.Config{Policy: &policy.Document{Brokers: call.Route.Brokers}, Address: call.Route.Address,
-		Proxy: call.Proxy, Skip: call.Route.Skip, Blocks: call.Route.Blocks, Newest: call.Route.Newest}
+		Proxy: call.Proxy, Skip: call.Route.Skip, Blocks: call.Route.Blocks, Newest: call.Route.Newest, Known: call.Route.Known}
 	if key, given := call.Identity.Public().(ssh.CryptoPublicKey); given {
 		config.Identity = identity{key.CryptoPublicKey(), root}
 	}

@@ -258,7 +258,7 @@ func printAdded(c *cli.Connection, ch change, outcome addedJSON) error {
 	}
 
 	if outcome.Next != "" {
-		c.Term.Info("send %s this command, which holds no secret:", ch.user)
+		c.Term.Info("send %s this command:", ch.user)
 		c.Term.Result("%s", outcome.Next)
 	}
 	return nil

@@ -69,7 +69,7 @@ func (ch change) checkMFA(doc *policy.Document, factor policy.FactorKind) error 
 
 // loginCommand returns the "pim-ssh login HASH@ADDRESS" command for a user who was added without a join code. HASH
 // identifies the current policy revision, and the command also works if a later revision adds the user. Unlike a join
-// code, it is not secret.
+// code, it only lets its holder read the policy.
 func loginCommand(ctx context.Context, c *cli.Connection) (string, error) {
 	address, err := cli.Read(ctx, c, (*api.Client).ReadyAddress)
 	return "pim-ssh login " + cli.ShellWord(c.Chain().Ref().Hash.String()+"@"+address), err

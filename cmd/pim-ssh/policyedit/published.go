@@ -23,7 +23,7 @@ type Published struct {
 // can require a delay before a revision takes effect, but FetchChain does not check that this time has passed.
 func FetchChain(ctx context.Context, address string, deployment statement.Hash) (policy.Chain, error) {
 	return ExtendChain(policy.Chain{}, deployment, func(after uint64) ([]statement.Proof, error) {
-		return api.UnverifiedPoliciesAt(ctx, address, "", after)
+		return api.UnverifiedPoliciesAt(ctx, address, "", deployment, after)
 	})
 }
 

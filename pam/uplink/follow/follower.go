@@ -167,7 +167,7 @@ const proveTimeout = watch.DeadAfter
 
 func (f *Follower) route(chain policy.Chain) link.Route {
 	return link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker, Skip: f.skipBrokers,
-		Blocks: f.ledger.BlocksDigest(), Newest: chain.Ref().Hash}
+		Blocks: f.ledger.BlocksDigest(), Newest: chain.Ref().Hash, Known: chain.Deployment()}
 }
 
 // followOnce makes one connection to a broker that the current policy lists, and enrols the host if necessary. It then

@@ -26,8 +26,7 @@ func (f *Follower) regainContact(ctx context.Context, why error) error {
 	}
 
 	chain := f.ledger.Chain()
-	client, err := f.config.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker},
-		f.ledger.Enrolment().Identity)
+	client, err := f.config.Uplink.Open(ctx, f.route(chain), f.ledger.Enrolment().Identity)
 	if err != nil {
 		return why // followOnce will get the same error
 	}

@@ -66,6 +66,7 @@ type Route struct {
 	Skip    int            `json:"skip,omitzero"`    // how many brokers to skip, because the host refused them, e.g. for a wrong clock
 	Blocks  statement.Hash `json:"blocks,omitzero"`  // the digest of the keys that the host refuses
 	Newest  statement.Hash `json:"newest,omitzero"`  // the hash of the host's newest policy revision
+	Known   statement.Hash `json:"known,omitzero"`   // the hash of any revision, without which a private policy cannot be read
 }
 
 // Size limits for message bodies, in bytes. The limit for a frame is watch.MaxFrame.

@@ -11,12 +11,11 @@ import (
 // invitation and the reply.
 const maxMail = 3 * invite.MaxSealed
 
-// PoliciesAt fetches the policy revisions that follow revision number "after" from the server at address, without
+// PoliciesAt fetches the policy revisions that follow revision number "after" from the server at route.Address, without
 // verifying that server's key. It is for a machine that has no policy yet, and so knows no broker's key. It works
 // without a Client from Open.
-func (u Uplink) PoliciesAt(ctx context.Context, address string, after uint64) ([]statement.Proof, error) {
-	return callFor[revisions](ctx, &Client{uplink: u}, Call{Op: OpPoliciesAt, Route: Route{Address: address}, After: &after},
-		maxPolicies)
+func (u Uplink) PoliciesAt(ctx context.Context, route Route, after uint64) ([]statement.Proof, error) {
+	return callFor[revisions](ctx, &Client{uplink: u}, Call{Op: OpPoliciesAt, Route: route, After: &after}, maxPolicies)
 }
 
 // Mail returns the encrypted content of a mailbox. The session's route must have the address of the mailbox's broker.

@@ -108,7 +108,7 @@ func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*ap
 		if err != nil {
 			return nil, cmp.Or(line.Check(invite.Broker, c.Clock()), err)
 		}
-		if b.Deployment != c.Chain().Deployment() {
+		if !b.BelongsTo(c.Chain().Deployment()) {
 			if err := b.CheckJoinCode(c.Clock()); err != nil {
 				return nil, err
 			}

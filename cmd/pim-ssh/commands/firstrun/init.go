@@ -118,7 +118,7 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 			"run pim-ssh --profile NAME init CODE; to leave this one and start "+
 			"again, save your way into its hosts with pim-ssh breakglass kit, then run: mv "+stateDir+" "+stateDir+".old",
 			"this account has already joined deployment %s", c.Chain().Deployment())
-	case b.Deployment != c.Chain().Deployment():
+	case !b.BelongsTo(c.Chain().Deployment()):
 		return b.CheckJoinCode(r.Clock())
 	}
 	return r.finish(ctx, b)
@@ -127,7 +127,7 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 // createAndJoin creates the deployment and joins it. The deployment is saved locally only after the broker has accepted
 // the first policy, so a failed attempt leaves this computer unjoined.
 func (r *initRun) createAndJoin(ctx context.Context, b *api.InvitedBroker) error {
-	first, err := r.offered.find(b.Deployment)
+	first, err := r.offered.find(b)
 	if err == nil && first == nil {
 		first, err = r.create(ctx, b)
 	}

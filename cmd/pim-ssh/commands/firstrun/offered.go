@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
@@ -51,12 +52,12 @@ func (o offered) add(proof statement.Proof) error {
 	return atomicfile.Write(string(o), data, 0o600)
 }
 
-// find searches the policies that this user has sent for the one whose hash is the given deployment ID. It returns nil
-// if there is none.
-func (o offered) find(deployment statement.Hash) (*statement.Proof, error) {
+// find searches the policies that this user has sent for the one that the broker has accepted. It returns nil if
+// there is none.
+func (o offered) find(b *api.InvitedBroker) (*statement.Proof, error) {
 	proofs, err := o.read()
 	for _, proof := range proofs {
-		if proof.Hash() == deployment {
+		if b.BelongsTo(proof.Hash()) {
 			return &proof, nil
 		}
 	}

@@ -26,8 +26,8 @@ func chainCommand(env *cli.Env) *cobra.Command {
 		Use:   "chain",
 		Short: "export the signed policy file for a new user or broker",
 		Long: "Writes every revision up to the current one, in the format that `pim-ssh login` reads. The\n" +
-			"file is not secret. Send the deployment ID to the new user over a separate channel, so that they\n" +
-			"can compare it.",
+			"file shows the whole policy. Send the deployment ID to the new user over a separate channel, so\n" +
+			"that they can compare it.",
 		Example: "  pim-ssh policy chain --out chain",
 		Args:    cli.NoArgs("pim-ssh policy chain --out chain"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

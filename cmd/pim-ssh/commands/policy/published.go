@@ -17,7 +17,7 @@ import (
 // the broker must authenticate with a key that the newest of them lists. The user needs no key for this, and nothing is
 // saved to disk.
 func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (policyedit.Published, error) {
-	brokers, err := api.NewClient(api.Config{Policy: known.Current(), Address: env.Getenv("PIM_SSH_BROKER")})
+	brokers, err := api.NewClient(api.Config{Policy: known.Current(), Address: env.Getenv("PIM_SSH_BROKER"), Known: known.Deployment()})
 	if err != nil {
 		return policyedit.Published{}, err
 	}
