@@ -3,7 +3,9 @@ package policyfile
 import (
 	"cmp"
 	"reflect"
+	"regexp"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
@@ -22,15 +24,33 @@ const (
 	opensRoot      danger = 4 // a change that lets users get root without approval
 )
 
-// DifferenceForAlert is Difference, optionally with the most dangerous changes first.
+// DifferenceForAlert is Difference, optionally with the most dangerous changes first. It leaves out the paths of hooks.
 func DifferenceForAlert(old, new *policy.Document, byDanger bool) []string {
 	if !byDanger {
-		return Difference(old, new)
+		return compare(old, new, inFull).withoutHookPaths()
 	}
 	c := compare(old, new, ranked)
 	slices.SortStableFunc(c.lines, func(a, b string) int { return cmp.Compare(c.dangers[b], c.dangers[a]) })
+	return c.withoutHookPaths()
+}
+
+// withoutHookPaths returns the lines with each hook's URL cut after the host, because the rest may be a token, and alerts
+// are sent to chat and mail.
+func (c *changes) withoutHookPaths() []string {
+	for _, doc := range []*policy.Document{c.old, c.new} {
+		for _, role := range doc.Roles {
+			if role.Hook == nil {
+				continue
+			}
+			for i, line := range c.lines {
+				c.lines[i] = strings.ReplaceAll(line, role.Hook.URL+", ", origin.FindString(role.Hook.URL)+"/…, ")
+			}
+		}
+	}
 	return c.lines
 }
+
+var origin = regexp.MustCompile(`^\w+://[^/?]*`)
 
 // rankFrom gives the danger level d to every line from the index start on. A line that already has a level keeps it.
 func (c *changes) rankFrom(start int, d danger) {

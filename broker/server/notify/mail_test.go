@@ -174,6 +174,22 @@ func TestMailSendsNoPasswordInTheClear(t *testing.T) {
 	}
 }
 
+func TestMailToAnotherMachineIsUnencryptedOnlyOnRequest(t *testing.T) {
+	for options, isRefused := range map[string]bool{"": true, "&starttls=no": false, "&requirestarttls=no": false} {
+		u, err := parseMailURL("smtp://mail.test/?from=a@b&to=c@d" + options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ours, theirs := net.Pipe()
+		go smtpScript{}.serve(theirs)
+		_, err = openSMTP(ours, u, &tls.Config{}, "b1.test")
+		ours.Close()
+		if (err != nil) != isRefused {
+			t.Errorf("%q: got %v", options, err)
+		}
+	}
+}
+
 func TestMailGreetsWithATrueName(t *testing.T) {
 	for _, c := range [][4]string{ // clienthost, the machine's name, its address, the greeting
 		{"", "b1.corp.example", "10.0.0.1", "b1.corp.example"},

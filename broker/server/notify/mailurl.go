@@ -53,7 +53,7 @@ func parseMailURL(address string) (mailURL, error) {
 	}
 
 	u := mailURL{host: parsed.Hostname(), port: cmp.Or(parsed.Port(), "25"), user: parsed.User.Username(),
-		startTLS: true, dialTimeout: 10 * time.Second}
+		startTLS: true, requireTLS: !isLoopback(parsed.Hostname()), dialTimeout: 10 * time.Second}
 	u.password, _ = parsed.User.Password()
 	if parsed.Scheme == "smtps" {
 		u.port = cmp.Or(parsed.Port(), "465")

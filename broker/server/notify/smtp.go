@@ -71,7 +71,8 @@ func openSMTP(conn net.Conn, u mailURL, config *tls.Config, hostname string) (*s
 				return nil, inStep("STARTTLS", err)
 			}
 		} else if u.requireTLS {
-			return nil, errors.New("the server does not offer STARTTLS, which this destination requires: try port 587 or 465")
+			return nil, errors.New("the server does not offer STARTTLS, which this destination requires: try port 587 or 465; " +
+				"to send mail unencrypted, add starttls=no to the URL")
 		}
 	}
 
