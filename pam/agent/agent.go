@@ -92,6 +92,9 @@ type Config struct {
 	ExemptKeys func() []policy.ExemptKey
 	// Accepts reports whether host.yaml accepts a finding. It may be nil.
 	Accepts func(finding.Finding) bool
+	// IsChecked reports whether SetFindings has been called for the host's current mode and roles. It is not called
+	// before Run, and may be nil if nothing checks the host.
+	IsChecked func() bool
 	// OwnAccounts creates users' own accounts. If it is nil, none are created.
 	OwnAccounts OwnAccounts
 	// Recorder receives session recordings. If it is nil, no session can be recorded.

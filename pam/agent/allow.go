@@ -62,6 +62,9 @@ func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wi
 			hint, why := a.whyNotService(q.Service, statement.Account(q.User))
 			v = deny(why, hint)
 		}
+		if a.awaitCheck(ctx, v.why) {
+			return a.answer(ctx, q, p)
+		}
 		return a.toAnswer(q.Service, q.User, p, v), v
 	case *wire.Open:
 		switch q.Service {
@@ -71,6 +74,9 @@ func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wi
 			v = a.openSudo(ctx, q, p)
 		default:
 			v = deny(fmt.Errorf("%s cannot start a session under a grant", q.Service), "sudo")
+		}
+		if a.awaitCheck(ctx, v.why) {
+			return a.answer(ctx, q, p)
 		}
 		return a.toAnswer(q.Service, q.User, p, v), v
 	}
@@ -123,10 +129,10 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 
 	s := system.Session{Account: statement.Account(q.Account), Record: g.Record, IsCommand: g.Command != ""}
 	err = a.checkRecording(&s)
-	if err != nil && a.IsEnforcing() {
+	if err != nil && !errors.Is(err, errUnchecked) && a.IsEnforcing() {
 		// This host cannot record the login or limit it to its command. Accept the certificate anyway: PAM's account
 		// phase will refuse the login, and can tell the user why. But report the refusal here, because only the
-		// certificate identifies the user, and that phase does not see it.
+		// certificate identifies the user, and that phase does not see it. It does wait for an unchecked host.
 		a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
 	}
 	return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
@@ -170,9 +176,9 @@ func (a *Agent) decideLoginNow(account statement.Account) verdict {
 				mayBeShell := slices.ContainsFunc(grants, func(g ledger.Grant) bool { return g.Command == "" })
 				return verdict{allow: true, left: left, grant: g.Stem, started: system.Session{IsCommand: !mayBeShell}}
 			}
-			// Never overwrite errNotOpen, which makes retryWhenOpen wait and retry. A refused command is also more
-			// relevant than the end of an earlier one.
-			if !errors.Is(why, errNotOpen) && !errors.Is(why, errNotConfined) {
+			// Never overwrite errNotOpen or errUnchecked, which make the caller wait and retry. A refused command is
+			// also more relevant than the end of an earlier one.
+			if !errors.Is(why, errNotOpen) && !errors.Is(why, errUnchecked) && !errors.Is(why, errNotConfined) {
 				why = err
 			}
 		}

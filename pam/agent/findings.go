@@ -54,8 +54,8 @@ func (a *Agent) writeFindings(findings []finding.Finding) error {
 	return a.config.RunSpace.UseSpare(func() error { return atomicfile.WriteNoSync(path, data) })
 }
 
-// loadFindings reads the findings that were saved before a restart. A damaged file is reported as a finding that blocks
-// nothing, because the host is checked again within seconds.
+// loadFindings reads the findings that were saved before a restart. A damaged file is only logged, because the host is
+// checked again within seconds.
 func (a *Agent) loadFindings() []finding.Finding {
 	data, err := os.ReadFile(filepath.Join(a.config.RunDir, findingsFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -68,8 +68,7 @@ func (a *Agent) loadFindings() []finding.Finding {
 	}
 	if err != nil {
 		a.log.Error("cannot read the saved findings", "error", err)
-		return []finding.Finding{{ID: "unread", Where: findingsFile, Kind: finding.Unread,
-			What: findingsFile + ": " + strings.ToValidUTF8(err.Error(), "?"), Next: "pim-hostd doctor"}}
+		return nil
 	}
 
 	for i, h := range findings {

@@ -71,10 +71,15 @@ func (a *Agent) recordingOfSudo(caller statement.Account, grants []ledger.Grant)
 
 var errCannotRecord = errors.New("the role requires session recording, and this host cannot record")
 
+var errUnchecked = errors.New("this host is still checking that it can limit or record the session: try again in a moment")
+
 // checkRecording refuses a session if its role requires recording and this host cannot record it completely. If
 // recording is optional and pim-record cannot start, it sets s.Unrecorded. The session then runs without pim-record,
 // instead of failing. A single command always needs pim-record.
 func (a *Agent) checkRecording(s *system.Session) error {
+	if (s.IsCommand || s.Record == policy.RecordRequired) && a.config.IsChecked != nil && !a.config.IsChecked() {
+		return errUnchecked
+	}
 	if err := a.checkConfined(*s); err != nil || s.Record == policy.RecordNone {
 		return err
 	}

@@ -13,12 +13,12 @@ import (
 	"pim-ssh/pam/module/wire"
 )
 
-// This file delays an answer to sshd or sudo while a grant is still arriving or being set up. After the wait, the query
-// goes through all checks again, so nothing in this file can allow a session.
+// This file delays an answer to sshd or sudo while a grant is still arriving or being set up, or the host is being
+// checked. After the wait, the query goes through all checks again, so nothing in this file can allow a session.
 
 // waits holds the time limits for delaying an answer.
 type waits struct {
-	opening time.Duration // how long to wait for the loop to open a grant
+	opening time.Duration // how long to wait for the loop to open a grant, or for a check of the host
 	broker  time.Duration // how long to wait for a broker before refusing
 }
 
@@ -64,6 +64,22 @@ func (a *Agent) awaitOpening(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).opening)
 	defer cancel()
 	a.awaitRound(ctx)
+}
+
+// awaitCheck waits for the check of this host if a query was refused for lack of one. It reports whether the caller should
+// evaluate the query again.
+func (a *Agent) awaitCheck(ctx context.Context, why error) bool {
+	if !errors.Is(why, errUnchecked) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).opening)
+	defer cancel()
+	for a.clock.Sleep(ctx, 50*time.Millisecond) {
+		if a.config.IsChecked() {
+			return true
+		}
+	}
+	return false
 }
 
 // rounds counts how often the agent's loop has gone through all grants, so that other goroutines can wait for the next

@@ -21,7 +21,8 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
-	return finished(slices.Concat(checkAccounts(ctx, p), checkOwnLogins(ctx, p), checkBindings(), checkListening(ctx, p)))
+	return finished(slices.Concat(checkAccounts(ctx, p), checkOwnLogins(ctx, p), checkBindings(), checkListening(ctx, p),
+		checkHostKeys(ctx, p)))
 }
 
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.

@@ -30,7 +30,7 @@ func TestLoginsThatTheHostRefuses(t *testing.T) {
 }
 
 func TestConsoleNeedsRootsPassword(t *testing.T) {
-	for shadow, want := range map[string]string{"root:$y$x:1::::::": "", "root:$y$x:0::::::": "", "": "",
+	for shadow, want := range map[string]string{"root:$y$x:1::::::": "", "root:$y$x:0::::::": "", "": "cannot be read",
 		"root:*:1::::::": "no password", "root:!$y$x:1::::::": "no password", "root::1::::::": "no password",
 		"root:$y$x:1:::::100:": "expired"} {
 		why, _ := login{shadow: shadow}.consoleRefusal(100)

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"pim-ssh/broker/lists"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/system/sshd"
 	"pim-ssh/pam/system/sshd/hostkeys"
 )
@@ -47,18 +49,24 @@ func (p checker) refusalOfAlgorithms(have sshd.Settings) refusal {
 		refused[0].Fingerprint()), seeFIPS, len(refused) < len(p.CAs)}
 }
 
-// refusalOfHostKeys returns a refusal if sshd offers none of the host keys that users' clients know, so that ssh would
-// reject the host. Reading the keys starts a process for each, so the check is skipped if sshd allows Ed25519.
-func refusalOfHostKeys(ctx context.Context, s sshd.Server, have sshd.Settings) refusal {
-	if slices.Contains(strings.Split(have.Get("HostKeyAlgorithms"), ","), statement.Ed25519.Algorithm()) {
-		return refusal{}
+// checkHostKeys checks that sshd offers one of the host keys that the agent reports. Users' clients and break-glass kits
+// accept no others.
+func checkHostKeys(ctx context.Context, p HostState) []Finding {
+	s := sshd.Server{SSH: p.Platform.SSH}
+	have, err := s.Settings(ctx, "root", sshd.Local())
+	if err != nil {
+		return nil // the Findings function reports this error
 	}
-	keys, err := (&hostkeys.Reader{Server: s}).Read(ctx) // the agent reports keys that cannot be read
-	if err != nil || slices.ContainsFunc(keys, func(key statement.Key) bool { return accepts(have, "HostKeyAlgorithms", key) }) {
-		return refusal{}
+	keys, err := (&hostkeys.Reader{Server: s}).Read(ctx)
+	switch {
+	case err != nil && !errors.Is(err, hostkeys.ErrNoKey):
+		return finding.CannotRead("/etc/ssh", err)
+	case slices.ContainsFunc(keys, func(key statement.Key) bool { return accepts(have, "HostKeyAlgorithms", key) }):
+		return nil
 	}
-	return refusal{why: "sshd's HostKeyAlgorithms excludes every host key that users' ssh clients know for this host",
-		next: "ssh-keygen -t ecdsa -b 256 -N '' -f /etc/ssh/ssh_host_ecdsa_key; then reload sshd"}
+	return []Finding{finding.New(finding.SSHDHostKeys, "sshd",
+		"users and custodians cannot verify this host, because sshd offers no Ed25519, ECDSA P-256 or RSA host key",
+		"ssh-keygen -t ecdsa -b 256 -N '' -f /etc/ssh/ssh_host_p256_key; add it to HostKey and HostKeyAlgorithms; then reload sshd")}
 }
 
 // inFIPSMode reports whether the kernel was started with fips=1.

@@ -2,12 +2,10 @@ package doctor
 
 import (
 	"context"
-	"errors"
-	"io/fs"
-	"os"
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/broker/filecheck"
 	"pim-ssh/pam/finding"
 )
 
@@ -20,7 +18,7 @@ const containerFile = "/run/systemd/container"
 // checkClock asks the kernel whether the clock is synchronised, as by NTP. It does not compare the clock with the
 // brokers' clocks; the agent does that.
 func checkClock(_ context.Context, p HostState) []Finding {
-	if _, err := os.Stat(containerFile); !errors.Is(err, fs.ErrNotExist) {
+	if filecheck.Exists(containerFile) {
 		return nil
 	}
 	var t unix.Timex

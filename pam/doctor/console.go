@@ -32,15 +32,14 @@ func checkConsole(ctx context.Context, p HostState) []Finding {
 	return CheckConsole(ctx, p.host().Plan, p.Now())
 }
 
-// consoleRefusal returns why root cannot log in at the console with a password, and a fix. It returns "" if root can,
-// or if the shadow entry could not be read. An expired password is not a problem, because login(1) accepts it and asks
-// for a new one.
+// consoleRefusal returns why root cannot log in at the console with a password, and a fix. It returns "" if root can.
+// An expired password is not a problem, because login(1) accepts it and asks for a new one.
 func (l login) consoleRefusal(today int) (why, next string) {
 	fields := strings.Split(l.shadow, ":")
 	expires := l.days(expiresField)
 	switch {
 	case len(fields) < 2:
-		return "", ""
+		return "root's password cannot be read", "getent shadow root"
 	case fields[1] == "" || strings.ContainsAny(fields[1][:1], "!*"):
 		return "root has no password on this host", "passwd root, and store the password safely; or set console: refuse in " +
 			"policy.yaml"

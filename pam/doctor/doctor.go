@@ -174,7 +174,7 @@ func finished(found []Finding) []Finding {
 		case finding.OwnAccountsClosed:
 			f.Fails = finding.Parts(finding.Logins)
 			f.Account = finding.OwnAccounts
-		case finding.SSHDNotListening, finding.SSHDPort:
+		case finding.SSHDHostKeys, finding.SSHDNotListening, finding.SSHDPort:
 			f.Fails = finding.Parts(finding.Logins)
 		case finding.UserDBGroup, finding.UserDBMissing:
 			f.Fails = finding.Parts(finding.Groups)

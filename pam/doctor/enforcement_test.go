@@ -25,6 +25,16 @@ func enrolled(o *ostest.OS, edit func(*policy.Document)) HostState {
 		Account: func(string, string) error { return errors.New("refused") }}
 }
 
+// withoutRoles is like enrolled, but no role selects the host.
+func withoutRoles(o *ostest.OS) HostState {
+	return enrolled(o, func(doc *policy.Document) {
+		for name, role := range doc.Roles {
+			role.Hosts = policy.Selector{Labels: map[string]string{"tier": "other"}}
+			doc.Roles[name] = role
+		}
+	})
+}
+
 // enforced is like enrolled, but has also run enforce on the host.
 func enforced(o *ostest.OS) HostState {
 	p := enrolled(o, nil)
@@ -60,6 +70,10 @@ func TestCheckEnforcement(t *testing.T) {
 			wantReport(o, p, "enforcing", "exemption_refused", "file_changed", "sudoers_rule_behind_deny",
 				"pam_lets_pass")
 		},
+		"a host that keeps its own log level": func(o *ostest.OS) {
+			o.Append(configfiles.SSHDConfig, "LogLevel DEBUG\n")
+			wantReport(o, enforced(o), "enforcing")
+		},
 		"without sudo's answer, only the text of our sudoers file is not judged": func(o *ostest.OS) {
 			p := enforced(o)
 			p.Platform.Sudo = configfiles.Sudo{Visudo: "/usr/bin/false"}
@@ -79,12 +93,31 @@ func TestCheckEnforcementWithLittleToCheck(t *testing.T) {
 			o.Write(configfiles.EnforcingDir+"/root", "")
 			o.Remove("/etc/passwd")
 			wantReport(o, enrolled(o, nil), "enforcing", "unread /etc/passwd")
-			wantReport(o, enrolled(o, func(doc *policy.Document) {
-				for name, role := range doc.Roles {
-					role.Hosts = policy.Selector{Labels: map[string]string{"tier": "other"}}
-					doc.Roles[name] = role
-				}
-			}), "enforcing", "unread /etc/passwd")
+			wantReport(o, withoutRoles(o), "enforcing", "unread /etc/passwd")
+		},
+	})
+}
+
+func TestACheckThatCannotFinishIsAFinding(t *testing.T) {
+	ostest.Run(t, ostest.Cases{
+		"the package tool fails without a word": func(o *ostest.OS) {
+			p := enrolled(o, nil)
+			p.Platform.Packages.Verify = []string{"/usr/bin/false"}
+			o.WantFindings(checkPackageFiles(o.Context(), p), "package_unknown")
+		},
+		"the sockets cannot be listed": func(o *ostest.OS) {
+			o.Remove("/proc/self/ns")
+			o.WantFindings(checkListening(o.Context(), enrolled(o, nil)), "unread")
+		},
+		"the free space is unknown": func(o *ostest.OS) {
+			o.MakeUnreadable("/var/state")
+			o.WantFindings(checkDiskSpace(o.Context(), HostState{AgentDir: "/var/state", RunDir: "/run/missing"}), "unread /var/state")
+		},
+		"root's password cannot be looked up": func(o *ostest.OS) {
+			o.WantFindings(CheckConsole(o.Context(), configfiles.Plan{}, time.Now()), "console_closed")
+		},
+		"the host keys cannot be read": func(o *ostest.OS) {
+			o.WantFindings(CheckLogins(o.Context(), withoutRoles(o)), "unread /etc/ssh") // ssh-keygen is not installed
 		},
 	})
 }

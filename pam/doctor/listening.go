@@ -38,8 +38,8 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 	own := OwnAddresses()
 	listed := p.Chain.Current().AddressesOf(p.Host.Name, p.Addresses)
 	switch {
-	case err != nil: // /proc cannot be read, which another check reports
-		return nil
+	case err != nil:
+		return finding.CannotRead("/proc", err)
 	case len(at) == 0:
 		return []Finding{finding.New(finding.SSHDNotListening, "sshd", "sshd is not listening on this host, so "+
 			"nobody can log in",

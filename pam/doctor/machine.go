@@ -118,8 +118,8 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 		found = append(found, finding.New(finding.FileAltered, file, file+" differs from the file that the package installed",
 			packages.Reinstall(packages.Host)))
 	}
-	if err != nil && len(found) == 0 && len(out) > 0 {
-		found = append(found, finding.New(finding.PackageUnknown, packages.Host, string(out),
+	if err != nil && len(found) == 0 {
+		found = append(found, finding.New(finding.PackageUnknown, packages.Host, err.Error(),
 			packages.Install(packages.Host)))
 	}
 	return found
@@ -132,7 +132,10 @@ func checkDiskSpace(_ context.Context, p HostState) []Finding {
 	for _, dir := range []string{p.AgentDir, p.RunDir} {
 		var fs unix.Statfs_t
 		if err := unix.Statfs(dir, &fs); err != nil {
-			continue // another finding reports a missing directory
+			if !os.IsNotExist(err) { // another finding reports a missing directory
+				found = append(found, finding.CannotRead(dir, err)...)
+			}
+			continue
 		}
 		free := fs.Bavail * uint64(fs.Bsize)
 		least := uint64(leastBytes)

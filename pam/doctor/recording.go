@@ -79,25 +79,11 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	if r.sudo {
 		found = checkTerminalLog(ctx, p)
 	}
-	if len(r.logins) == 0 {
-		return found
+	if len(r.logins) > 0 {
+		found = append(found, checkRecorderRunsFirst(ctx, p, r.logins)...)
 	}
-	return append(found, checkRecorderRunsFirst(ctx, p, r.logins)...)
-}
-
-// CheckCommands finds the accounts in which a login cannot be limited to one command. That needs what recording needs.
-// The findings are only warnings, because nobody may ever request a command on this host.
-func CheckCommands(ctx context.Context, p HostState) (found []Finding) {
-	if p.Unread != nil || len(p.host().Logins) == 0 {
-		return nil
-	}
-	for _, f := range checkRecorderRunsFirst(ctx, p, p.host().Logins) {
-		_, cause, _ := strings.Cut(f.What, ": ")
-		warning := finding.New(finding.CommandsRefused, f.Where, "pim-ssh run is refused: "+cause, f.Next)
-		warning.Account = f.Account
-		found = append(found, warning)
-	}
-	return finished(found)
+	// The Findings function reports an sshd that does not answer.
+	return lists.Drop(found, func(f Finding) bool { return f.ID == finding.SSHDRefuses })
 }
 
 // checkRecorderRunsFirst finds what keeps pim-record from being the first code that a login runs.
@@ -139,9 +125,12 @@ func checkTerminalLog(ctx context.Context, p HostState) []Finding {
 // checkRecordedLogins checks that one sshd's settings allow logins to the accounts to be recorded. The host does not
 // know where users connect from, so a bad setting for any connection is reported.
 func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.Account) (found []Finding) {
+	failed := func(err error) []Finding {
+		return append(found, finding.New(finding.SSHDRefuses, "sshd", "cannot check sshd: "+err.Error(), s.String()+" -t"))
+	}
 	all, err := sshd.ReadConfig(s.ConfigFile())
 	if err != nil {
-		return nil // the Findings function reports this error, and also an sshd that does not answer
+		return failed(err)
 	}
 
 	if !all.MatchesByUser() {
@@ -166,7 +155,7 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 		for _, c := range all.Connections() {
 			have, err := s.Settings(ctx, name, c)
 			if err != nil {
-				return found
+				return failed(err)
 			}
 			if setting := overrulesRecorder(have); setting != "" {
 				add(finding.RecorderOverruled, " are not recorded: sshd has "+setting)

@@ -3,18 +3,15 @@
 package doctor
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/finding"
-	"pim-ssh/pam/hosttest/ostest"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -104,55 +101,4 @@ func TestShellsThatRefuseTheRecorder(t *testing.T) {
 			t.Errorf("%q: %v, want %q", shell, got, want)
 		}
 	}
-}
-
-// No role of the test policy records, and the real sshd reads each configuration.
-func TestCheckCommands(t *testing.T) {
-	const config = "/etc/ssh/sshd_config"
-	ostest.Run(t, ostest.Cases{
-		"nothing is wrong": func(o *ostest.OS) { o.WantFindings(CheckCommands(o.Context(), enrolled(o, nil))) },
-		"a ForceCommand refuses only the commands of its account": func(o *ostest.OS) {
-			o.Append(config, "Match User postgres\nForceCommand /bin/menu\n")
-			found := CheckCommands(o.Context(), enrolled(o, nil))
-			if len(found) != 1 {
-				o.Fatalf("got %+v, want one finding", found)
-			}
-			const what = "pim-ssh run is refused: sshd has ForceCommand /bin/menu"
-			if f := found[0]; f.Kind != finding.Warning || f.What != what || !f.BreaksRecording(finding.Commands, "postgres") ||
-				f.BreaksRecording(finding.Commands, "root") || f.BreaksRecording(finding.RecordedLogins, "postgres") {
-				o.Errorf("got %+v, want the warning %q, which withholds only commands as postgres", f, what)
-			}
-		},
-		"a restricted shell": func(o *ostest.OS) {
-			o.Tool("getent", `exec /usr/bin/getent "$@"`)
-			o.Replace("/etc/passwd", "/home/postgres:/bin/sh", "/home/postgres:/bin/rbash")
-			o.WantFindings(CheckCommands(o.Context(), enrolled(o, nil)), "commands_refused postgres")
-		},
-		"pam_env sets HOME": func(o *ostest.OS) {
-			o.Write("/etc/environment", "HOME=/srv\n")
-			o.WantFindings(CheckCommands(o.Context(), enrolled(o, nil)), "commands_refused /etc/environment")
-		},
-		"SELinux confines an account only while it enforces": func(o *ostest.OS) {
-			o.Write("/etc/selinux/config", "SELINUXTYPE=targeted\n")
-			o.Write("/etc/selinux/targeted/seusers", "postgres:user_u:s0\n")
-			o.WantFindings(CheckCommands(o.Context(), enrolled(o, nil)))
-			o.Write("/sys/fs/selinux/enforce", "1")
-			o.WantFindings(CheckCommands(o.Context(), enrolled(o, nil)), "commands_refused postgres")
-		},
-		"no role logs in here": func(o *ostest.OS) {
-			o.Append(config, "ForceCommand /bin/menu\n")
-			o.WantFindings(CheckCommands(o.Context(), enrolled(o, func(doc *policy.Document) {
-				for name, role := range doc.Roles {
-					role.Hosts = policy.Selector{Labels: map[string]string{"tier": "other"}}
-					doc.Roles[name] = role
-				}
-			})))
-		},
-		"the enrolment cannot be read": func(o *ostest.OS) {
-			o.Append(config, "ForceCommand /bin/menu\n")
-			p := enrolled(o, nil)
-			p.Unread = errors.New("the enrolment is damaged")
-			o.WantFindings(CheckCommands(o.Context(), p))
-		},
-	})
 }

@@ -33,8 +33,7 @@ func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, accoun
 				methods != "any" && methods != "" && !strings.Contains(methods, "publickey") {
 				why = "sshd's AuthenticationMethods " + methods + " does not allow public keys"
 			}
-			found := cmp.Or(refusal{why: why}, refusal{why: refusalOfCertificates(have)}, p.refusalOfAlgorithms(have),
-				refusalOfHostKeys(ctx, s, have))
+			found := cmp.Or(refusal{why: why}, refusal{why: refusalOfCertificates(have)}, p.refusalOfAlgorithms(have))
 			if found.why == "" {
 				return refusal{}
 			}

@@ -62,9 +62,9 @@ const (
 	Widens Kind = "widens"
 	// OtherWay means that somebody can get privileges without a grant. Grants keep working.
 	OtherWay Kind = "other_way"
-	// Unread means that a check could not run, because a file is unreadable or a tool rejects it. Such a finding blocks
-	// nothing itself. Here the Withholds field instead lists the kinds of access that could not be checked. If an
-	// earlier finding blocked one of them, it stays blocked.
+	// Unread means that a check could not run, because a file is unreadable or a tool rejects it. Here the Withholds
+	// field lists the kinds of access that could not be checked. Of those, the finding blocks only Commands itself, so
+	// that a grant can still repair the host. If an earlier finding blocked another one, it stays blocked.
 	Unread Kind = "unread"
 	// Unfit: the host cannot do its work, or needs a repair. Nobody gains a privilege.
 	Unfit Kind = "unfit"

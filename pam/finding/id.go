@@ -102,6 +102,7 @@ const (
 	SettingsUnread        ID = "settings_unread"
 	SSHDCAElsewhere       ID = "sshd_ca_elsewhere"
 	SSHDCAForOthers       ID = "sshd_ca_for_others"
+	SSHDHostKeys          ID = "sshd_host_keys"
 	SSHDIncludedForSome   ID = "sshd_included_for_some"
 	SSHDMatchBeforeOurs   ID = "sshd_match_before_ours"
 	SSHDNotIncluded       ID = "sshd_not_included"

@@ -101,7 +101,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case SettingsUnread:
 		return Unread, ""
 	case SSHDRefuses, SSHDUnread:
-		return Unread, Logins
+		return Unread, Logins + " " + Commands
 	case SudoersRefused:
 		if about == AboutSkippedLine {
 			// Only one line is skipped, and doctor still checks the rest of sudoers. So there is no need to keep
@@ -110,8 +110,8 @@ func meaning(id ID, about Subject) (Kind, Part) {
 			return Unread, ""
 		}
 		return Unread, Sudo + " " + SudoRules
-	case Unreadable:
-		return Unread, Logins + " " + Sudo + " " + SudoRules + " " + Groups + " " + OneAccount
+	case NotEnrolled, Unreadable:
+		return Unread, Logins + " " + Sudo + " " + SudoRules + " " + Groups + " " + OneAccount + " " + Commands
 
 	case RecordingReadenv:
 		return Restorable, RecordedLogins
@@ -139,8 +139,8 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		BlockedKeysRepaired, BlockedKeysUnwritten, BreakglassDrillFailed, BreakglassProgram,
 		BreakglassSSHD, BreakglassSudo, ClockSkew, ClockUnsynchronised, ConsoleClosed, DiskFull, DiskHung, DiskUnwritable,
 		EndsCrowded, EnforceRefuses, EnforceUntried, ExemptionRefused, FileAltered, FileMissing, FrameSkipped,
-		GrantNotOpened, GrantingStopped, HostRemoved, Linger, MachineCopied, NotEnrolled, PackageUnknown, PolicyExpired,
-		PolicyExpiresSoon, PolicyRefused, ReadableByOthers, SELinuxLabel, SELinuxModule, SSHDNotListening, SSHDPort,
+		GrantNotOpened, GrantingStopped, HostRemoved, Linger, MachineCopied, PackageUnknown, PolicyExpired,
+		PolicyExpiresSoon, PolicyRefused, ReadableByOthers, SELinuxLabel, SELinuxModule, SSHDHostKeys, SSHDNotListening, SSHDPort,
 		KeyfetchDown, ProviderKeyUnlisted, OwnAccountsClosed, BindingLost, PoolImageExpiresSoon, PoolRenewalFailed,
 		PoolTokenOld, SSHDSpecialFile, SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionSudo, VersionSystemd:
 		return Unfit, ""

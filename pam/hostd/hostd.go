@@ -58,6 +58,8 @@ func New(ctx context.Context, l *ledger.Ledger, c Config) (*Daemon, error) {
 	c.Follower.Chunks = sealer
 	follower := follow.New(c.Follower)
 
+	var monitor *health.Monitor
+	c.Agent.IsChecked = func() bool { return monitor.IsChecked() }
 	c.Agent.Ledger = l
 	c.Agent.Observer = observers{reporter, sealer}
 	c.Agent.Recorder = sealer
@@ -74,7 +76,8 @@ func New(ctx context.Context, l *ledger.Ledger, c Config) (*Daemon, error) {
 	c.Monitor.Checks.Repair = a.RepairEtc
 	c.Monitor.Publish = follower.Publish
 	c.Monitor.Changed = follower.Connected()
-	return &Daemon{sealer, reporter, follower, a, health.New(c.Monitor)}, nil
+	monitor = health.New(c.Monitor)
+	return &Daemon{sealer, reporter, follower, a, monitor}, nil
 }
 
 // Run runs the daemon's components and the given tasks, and answers queries on the sockets, until ctx ends. It does not

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
@@ -77,14 +78,14 @@ type Monitor struct {
 	fingerprintMu sync.Mutex    // one call of Checks.Fingerprint at a time
 	inputChanges  atomic.Uint64 // how often Checks.Inputs has changed or failed
 
-	mu         sync.Mutex             // guards the fields below; never held while a check runs
-	accessMode statement.Mode         // the host's mode when Checks.Access last ran, or ""
-	rest       []finding.Finding      // the latest findings of Checks.Rest
-	restMode   statement.Mode         // the host's mode when Checks.Rest last ran, or ""
-	reaches    []statement.BrokerName // the brokers that Checks.Rest could reach
-	trial      []finding.Finding      // the reasons why pim-hostd enforce would fail, from the last dry run
-	tried      bool                   // there has been a dry run of enforce since the host entered observe mode
-	inputs     string                 // the last result of Checks.Inputs; "" if unknown
+	mu       sync.Mutex             // guards the fields below; never held while a check runs
+	checked  string                 // the scope of the last run of Checks.Access, or ""
+	rest     []finding.Finding      // the latest findings of Checks.Rest
+	restMode statement.Mode         // the host's mode when Checks.Rest last ran, or ""
+	reaches  []statement.BrokerName // the brokers that Checks.Rest could reach
+	trial    []finding.Finding      // the reasons why pim-hostd enforce would fail, from the last dry run
+	tried    bool                   // there has been a dry run of enforce since the host entered observe mode
+	inputs   string                 // the last result of Checks.Inputs; "" if unknown
 }
 
 // New makes a Monitor, which checks nothing before Run.
@@ -151,6 +152,33 @@ func (m *Monitor) fingerprint() string {
 		}
 	}
 	return fmt.Sprintln(m.c.Checks.Fingerprint(), revision, m.inputChanges.Load(), doc.Brokers, doc.HostAddresses[now.Host.Name])
+}
+
+// scope describes what Checks.Access has to cover: the host's mode, and while it enforces, the accounts that roles log
+// in to and the sessions that they record.
+func (m *Monitor) scope() string {
+	if !m.c.Agent.IsEnforcing() {
+		return observingScope
+	}
+	var roles []string
+	now := m.c.Agent.Snapshot()
+	for _, role := range now.Chain.Current().Roles {
+		if role.Hosts.Selects(now.Host.Name, now.Host.Labels) {
+			roles = append(roles, fmt.Sprintln(role.Accounts, role.OwnAccount, role.Record, len(role.Sudo) > 0))
+		}
+	}
+	return fmt.Sprint(lists.SortedSet(roles))
+}
+
+const observingScope = string(statement.Observing)
+
+// IsChecked reports whether Checks.Access has run for the host's current mode and roles. If so, the agent already has
+// its findings.
+func (m *Monitor) IsChecked() bool {
+	scope := m.scope()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.c.Checks.Access == nil || m.checked == scope
 }
 
 func (m *Monitor) revision() uint64 { return m.c.Agent.Snapshot().Chain.Ref().Revision }

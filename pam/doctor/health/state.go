@@ -38,7 +38,7 @@ func (m *Monitor) State() hoststate.State { return m.stateOf(m.assess()) }
 // assessment is the full result of evaluating the host's health. Brokers receive a truncated version, hoststate.State.
 type assessment struct {
 	mode     statement.Mode
-	checking bool // the checks have not finished since the agent started, or since the host switched between observing and enforcing
+	checking bool // the checks have not finished since the agent started, or since the host's mode or roles changed
 	untried  bool // the host is in observe mode, and has had no dry run of enforce yet
 	applying bool // the host enforces, and has not applied the newest revision yet
 	reaches  []statement.BrokerName
@@ -51,7 +51,7 @@ type assessment struct {
 func (s assessment) byDoctor(c effect) bool { return slices.Contains(s.checked, c.Finding) }
 
 func (m *Monitor) assess() assessment {
-	now := assessment{mode: m.mode(), applying: m.c.Agent.IsApplyingPolicy()}
+	now := assessment{mode: m.mode(), applying: m.c.Agent.IsApplyingPolicy(), checking: !m.IsChecked()}
 	var rest []finding.Finding
 
 	m.mu.Lock()
@@ -63,11 +63,10 @@ func (m *Monitor) assess() assessment {
 		rest = slices.Concat(m.trial, rest)
 		now.untried = m.c.Checks.Trial != nil && !m.tried
 	}
-	now.checking = (m.c.Checks.Rest != nil && m.restMode != now.mode) || (m.c.Checks.Access != nil && m.accessMode != now.mode)
+	now.checking = now.checking || (m.c.Checks.Rest != nil && m.restMode != now.mode)
 	m.mu.Unlock()
 
-	// Take the snapshot after reading m.accessMode: if that says the access check has run, the snapshot must have its
-	// findings.
+	// Take the snapshot after IsChecked, so that it has the findings of that check.
 	s := m.c.Agent.Snapshot()
 	if now.mode == statement.Observing {
 		s.Findings = ledger.Findings{} // these findings date from when the host was enforcing

@@ -8,7 +8,6 @@ import (
 
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/lists"
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
 )
 
@@ -26,12 +25,12 @@ type accessWatch struct {
 	trial       trialWatch
 }
 
-// poll runs the checks if they are due, and returns how long to pause afterwards. It takes the fingerprint before
-// checking, so that a change made during the checks triggers another round.
+// poll runs the checks if they are due, and returns how long to pause afterwards. It takes the scope and the
+// fingerprint before checking, so that a change made during the checks triggers another round.
 func (w *accessWatch) poll(ctx context.Context) time.Duration {
-	if !w.m.c.Agent.IsEnforcing() {
-		w.fingerprint = ""
-		w.m.setFindings(nil, statement.Observing)
+	scope := w.m.scope()
+	if scope == observingScope {
+		w.m.setFindings(nil, scope)
 		w.trial.poll(ctx, w.m)
 		return 0
 	}
@@ -39,7 +38,7 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	w.trial.forget(w.m)
 	began := w.m.c.Clock.Boot()
 	fingerprint := w.m.fingerprint()
-	if fingerprint == w.fingerprint && began < w.nextCheckAt {
+	if fingerprint == w.fingerprint && began < w.nextCheckAt && w.m.IsChecked() {
 		return 0
 	}
 
@@ -52,17 +51,15 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 
 	known := w.m.c.Agent.Snapshot().Findings.All
 	if err != nil {
-		findings = append(lists.Drop(known, isUnread), finding.Finding{
-			ID: finding.Unreadable, Where: "pim-hostd doctor", Kind: finding.Unread, Next: "pim-hostd doctor",
-			What: "cannot check this host, so the previous findings still apply: " + err.Error(),
-		})
+		findings = append(lists.Drop(known, isUnread), finding.New(finding.Unreadable, "pim-hostd doctor",
+			"cannot check this host, so the previous findings still apply: "+err.Error(), "pim-hostd doctor"))
 	} else {
 		findings = append(findings, stillCounted(known, findings)...)
 	}
 
 	w.scheduleCheck(began+took, findings, err != nil || !slices.Equal(known, findings),
 		err == nil && slices.ContainsFunc(findings, finding.Finding.IsRepairable))
-	w.m.setFindings(findings, statement.Enforcing)
+	w.m.setFindings(findings, scope)
 	return max(pollPause, took)
 }
 
@@ -195,8 +192,8 @@ func AcceptedPrivileges(findings []finding.Finding) []hostprivileges.Privilege {
 // maxLogged limits how many findings logFindings writes to the journal.
 const maxLogged = 10
 
-// setFindings logs the new findings and passes all findings to the agent. mode is the host's mode during the check.
-func (m *Monitor) setFindings(findings []finding.Finding, mode statement.Mode) {
+// setFindings logs the new findings and passes all findings to the agent. scope is what the check has covered.
+func (m *Monitor) setFindings(findings []finding.Finding, scope string) {
 	before := m.c.Agent.Snapshot().Findings.All
 	m.logNew(lists.Without(findings, before...))
 	m.c.Agent.SetFindings(findings)
@@ -205,10 +202,10 @@ func (m *Monitor) setFindings(findings []finding.Finding, mode statement.Mode) {
 	}
 
 	m.mu.Lock()
-	changed := m.accessMode != mode
-	m.accessMode = mode
+	changed := m.checked != scope
+	m.checked = scope
 	m.mu.Unlock()
-	if changed || mode == statement.Enforcing {
+	if changed || scope != observingScope {
 		m.c.Changed.Set()
 	}
 }

@@ -5,15 +5,18 @@ package health
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/hosttest"
 )
 
 // Everything is checked when the fingerprint changed, and every few minutes; not otherwise.
@@ -295,9 +298,59 @@ func TestStateIsPublishedAfterEachCheckAndChangeOfMode(t *testing.T) {
 	}{{statement.Enforcing, true}, {statement.Enforcing, true}, {statement.Observing, true},
 		{statement.Observing, false}} {
 		a.c.Changed = clock.NewEvent()
-		a.setFindings(nil, c.mode)
+		a.setFindings(nil, string(c.mode))
 		if (len(a.c.Changed) == 1) != c.published {
 			t.Errorf("%d: want %+v", i, c)
 		}
 	}
+}
+
+func TestAHostIsCheckedAgainWhenItsModeOrItsLoginsChange(t *testing.T) {
+	h := newWatchedHost(t)
+	h.c.Checks = h.script.asChecks()
+	w := accessWatch{m: h.Monitor}
+	want := func(when string, isChecked bool) {
+		t.Helper()
+		if h.Monitor.State().Checking == isChecked {
+			t.Errorf("%s, the host is checked: %t", when, !isChecked)
+		}
+	}
+	chain := h.m.Deployment.Chain
+	revise := func(edit func(*policy.Role)) {
+		t.Helper()
+		h.m.Deployment.Chain = chain
+		chain = hosttest.NextRevision(h.m.Deployment, func(doc *policy.Document) {
+			doc.Roles = maps.Clone(doc.Roles)
+			role := doc.Roles["db-admin"]
+			edit(&role)
+			doc.Roles["db-admin"] = role
+		})
+		if err := h.TakePolicy(chain.Proofs()[chain.Ref().Revision-1]); err != nil || h.revision() != chain.Ref().Revision {
+			t.Fatalf("the host did not take the revision: %v\n%s", err, h.m.Log)
+		}
+	}
+
+	want("at the start", false)
+	h.observe()
+	w.poll(t.Context())
+	h.m.Enforce()
+	want("after enforce", false)
+	w.poll(t.Context())
+	want("after the check", true)
+
+	revise(func(r *policy.Role) { r.Longest += 60 })
+	want("after a revision that the checks do not depend on", true)
+	revise(func(r *policy.Role) { r.Accounts = []statement.Account{"postgres", "root"} })
+	want("after a revision that adds a login", false)
+
+	check := h.c.Checks.Access
+	h.c.Checks.Access = func(ctx context.Context) ([]finding.Finding, error) {
+		h.c.Checks.Access = check
+		revise(func(r *policy.Role) { r.Accounts = []statement.Account{"app"} })
+		return nil, nil
+	}
+	w.poll(t.Context())
+	want("after a revision during the check", false)
+	w.poll(t.Context())
+	want("after the next check", true)
 }

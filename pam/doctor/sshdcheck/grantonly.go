@@ -104,7 +104,7 @@ func (h Host) verifyFirst(config string, all sshd.Config) []finding.Finding {
 	var found []finding.Finding
 	for _, d := range all {
 		switch want, cares := ours[d.Keyword]; {
-		case d.File == configfiles.SSHDDropIn && d.Match != "" && !strings.EqualFold(d.Match, "all"):
+		case d.File == configfiles.SSHDDropIn && d.Outer != "":
 			return append(found, finding.New(finding.SSHDIncludedForSome, config,
 				config+" includes "+configfiles.SSHDDropIn+" for some connections only",
 				"move its Include line before the first Match"))

@@ -19,6 +19,7 @@ type Directive struct {
 	Keyword string // in lower case, and spelled as in the output of sshd -T
 	Value   string
 	Match   string // the criteria of the surrounding Match; "" outside
+	Outer   string // the criteria of the Match blocks that include the file, one on each line, without "all"
 }
 
 // Where returns the file and number of the line.
@@ -40,9 +41,9 @@ type Config []Directive
 // ReadConfig returns the directives of an sshd configuration and its includes, in the order in which sshd reads them.
 // The order matters because sshd uses the first value for a keyword, except that a Match block that applies overrides a
 // global value.
-func ReadConfig(file string) (Config, error) { return include(file, "", 0) }
+func ReadConfig(file string) (Config, error) { return include(file, "", "", 0) }
 
-func include(file, match string, depth int) ([]Directive, error) {
+func include(file, outer, match string, depth int) ([]Directive, error) {
 	if depth > maxIncludes {
 		return nil, errors.New(file + ": Include is nested too deeply")
 	}
@@ -63,20 +64,24 @@ func include(file, match string, depth int) ([]Directive, error) {
 		case "match":
 			match = d.Value
 		case "include":
-			inner, err := includeAll(d.Value, match, depth+1)
+			inner, err := includeAll(d.Value, outer, match, depth+1)
 			if err != nil {
 				return nil, err
 			}
 			out = append(out, inner...)
 		default:
 			d.Match = match
+			d.Outer = outer
 			out = append(out, d)
 		}
 	}
 	return out, nil
 }
 
-func includeAll(patterns, match string, depth int) ([]Directive, error) {
+func includeAll(patterns, outer, match string, depth int) ([]Directive, error) {
+	if match != "" && !strings.EqualFold(match, "all") {
+		outer += match + "\n"
+	}
 	var out []Directive
 	for _, pattern := range strings.Fields(patterns) {
 		pattern = strings.Trim(pattern, `"`)
@@ -89,7 +94,7 @@ func includeAll(patterns, match string, depth int) ([]Directive, error) {
 		}
 
 		for _, file := range files {
-			inner, err := include(file, match, depth)
+			inner, err := include(file, outer, match, depth)
 			if err != nil {
 				return nil, err
 			}

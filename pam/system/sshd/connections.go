@@ -3,9 +3,9 @@ package sshd
 import (
 	"iter"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 
 	"pim-ssh/broker/lists"
 	"pim-ssh/pam/enforce/configfiles"
@@ -90,16 +90,19 @@ func (all Config) MatchesByUser() bool {
 	})
 }
 
+// matchWord matches one word of a Match line. parseDirective has removed a quote that ended the line.
+var matchWord = regexp.MustCompile(`("[^"\n]*"?|[^\s="])+`)
+
 // criteria returns the criteria of a Match in lower case with their patterns, for `User a,b` and `User=a,b`.
 func criteria(match string) iter.Seq2[string, string] {
 	return func(yield func(criterion, patterns string) bool) {
-		words := strings.FieldsFunc(match, func(r rune) bool { return unicode.IsSpace(r) || r == '=' })
+		words := matchWord.FindAllString(match, -1)
 		for len(words) > 0 {
 			criterion := strings.ToLower(words[0])
 			patterns := ""
 			words = words[1:]
 			if criterion != "all" && criterion != "invalid-user" && len(words) > 0 {
-				patterns = strings.Trim(words[0], `"`)
+				patterns = strings.ReplaceAll(words[0], `"`, "")
 				words = words[1:]
 			}
 			if !yield(criterion, patterns) {

@@ -49,6 +49,9 @@ func (h *Reader) fileStates() map[string]system.FileState {
 	return states
 }
 
+// ErrNoKey means that sshd has no host key of a type that signed messages support.
+var ErrNoKey = errors.New("sshd has no Ed25519, ECDSA P-256 or RSA host key")
+
 // Read returns the keys, sorted. It leaves out key types that signed messages do not support.
 func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 	h.mu.Lock()
@@ -83,8 +86,11 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 	}
 
 	keys = lists.SortedSet(keys)
-	if len(keys) == 0 || len(keys) > statement.MaxKeys {
-		return nil, fmt.Errorf("sshd has %d host keys of supported types, but pim-ssh requires 1 to %d", len(keys), statement.MaxKeys)
+	if len(keys) == 0 {
+		return nil, ErrNoKey
+	}
+	if len(keys) > statement.MaxKeys {
+		return nil, fmt.Errorf("sshd has %d host keys, but pim-ssh allows only %d", len(keys), statement.MaxKeys)
 	}
 
 	// If sshd named a key file that is new to us, its state may be missing from "now", and we would miss changes to it.
