@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/mask"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
@@ -291,7 +292,7 @@ func (w *escapeWatcher) command(s system.Stat) string {
 	if len(line) == 0 {
 		words = []string{s.Name}
 	}
-	return text.CommandLine(words)
+	return mask.Secrets(text.CommandLine(words))
 }
 
 // readProc reads one of a process's files in /proc.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/mask"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
@@ -105,6 +106,9 @@ func newOutbox(c Config) (*outbox, error) {
 func (o *outbox) Put(report statement.Report) {
 	if o.host.IsRemoved() {
 		return
+	}
+	if report.Service != "sshd" { // an approved command is already in the audit log, and must equal its grant's
+		report.Command = text.Shorten(mask.Secrets(report.Command), text.MaxCommandLine)
 	}
 
 	o.queueMu.Lock()

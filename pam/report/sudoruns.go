@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/feature"
+	"pim-ssh/broker/mask"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
@@ -403,7 +404,7 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 // reason for most refusals, so otherwise a user could hide an attempt by trying a harmless command first.
 func (r *sudoRuns) reportRefusal(l logLine) {
 	account, err := statement.ParseAccount(l.Caller)
-	why := text.Shorten("sudo: "+l.Reason+": "+l.Command+" as "+l.RunAs, statement.MaxReason)
+	why := text.Shorten("sudo: "+l.Reason+": "+mask.Secrets(l.Command)+" as "+l.RunAs, statement.MaxReason)
 	if err != nil || isFromPAM(l.Reason) || !r.out.refusals.allow(account, "", why) {
 		return
 	}
