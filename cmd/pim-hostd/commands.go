@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"os"
 
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
@@ -100,9 +101,11 @@ var observeCommand = program.Command{
 	Setup:   withoutArguments(func(ctx context.Context) error { return withLock(ctx, observeHere) }),
 }
 
+const yesUsage = "continue even if enforcing could lock everyone out"
+
 var enforceCommand = program.Command{
 	Name:  "enforce",
-	Usage: []string{"[--stop-services]"},
+	Usage: []string{"[--stop-services] [--yes]"},
 	Short: "require a grant for sudo and for the accounts that roles give",
 	Long: `Configure sshd, sudo and PAM so that a grant is required for sudo, and for logins to the accounts that roles
 		give on this host. Other accounts log in as before, unless the policy restricts them. The host must be enrolled,
@@ -112,6 +115,7 @@ var enforceCommand = program.Command{
 	Example: "pim-hostd enforce",
 	Setup: func(flags *flag.FlagSet) program.Action {
 		stop := flags.Bool("stop-services", false, "stop the systemd user services of accounts that require a grant")
+		yes := flags.Bool("yes", false, yesUsage)
 		forDoctor := flags.Bool(doctorTrialFlag, false, "")
 		forCheck := flags.Bool(checkTrialFlag, false, "")
 		return func(ctx context.Context, _ []string) error {
@@ -122,8 +126,8 @@ var enforceCommand = program.Command{
 				return printTrial(ctx, doctor.TryEnforce)
 			}
 			// If planning fails, skip the confirmation. enforceHere reports that error below.
-			if f, err := planHere(config{}); err == nil && !enforce.Enforcing() {
-				if err := confirmRisk(invite.CheckRoles(f.doc, f.host, f.labels), true); err != nil {
+			if f, err := planHere(config{}); err == nil && !enforce.Enforcing() && os.Getenv(unattendedVariable) == "" {
+				if err := confirmRisk(invite.CheckRoles(f.doc, f.host, f.labels), nil, !*yes); err != nil {
 					return err
 				}
 			}

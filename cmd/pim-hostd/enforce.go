@@ -43,6 +43,9 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	// Collect the host's recent logins and authorised keys before changing anything. Enforcing removes the key files of
 	// automated jobs from sshd's configuration, so those keys could not be found afterwards.
 	if begins {
+		if err := checkModule(ctx); err != nil {
+			return err
+		}
 		before = readHostUse(ctx)
 	}
 

@@ -40,7 +40,7 @@ var joinCommand = program.Command{
 		enforces := flags.Bool("enforce", false, "require grants at once, instead of observing first")
 		replaces := flags.Bool("replace", false, "replace this machine's enrolment, as on a clone")
 		keyTypeName := flags.String("key-type", "", keyTypeUsage)
-		yes := flags.Bool("yes", false, "do not ask, even if enforcing could lock everyone out")
+		yes := flags.Bool("yes", false, yesUsage)
 		formatFlags(flags, &asJSON)
 		return func(ctx context.Context, args []string) error {
 			pasted := bytes.NewBufferString(args[0])

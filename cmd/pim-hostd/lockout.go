@@ -21,15 +21,20 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// confirmRisk warns of a mistake that could lock everyone out, if risk is not nil. It asks for confirmation only on a
-// terminal and if mayAsk is set.
-func confirmRisk(risk error, mayAsk bool) error {
-	if risk == nil {
+// confirmRisk warns of mistakes that could lock everyone out. If mustConfirm is set, it asks on a terminal, and a script
+// fails because of risk. A doubt never stops a script, because correct setups raise it too.
+func confirmRisk(risk, doubt error, mustConfirm bool) error {
+	if risk == nil && doubt == nil {
 		return nil
 	}
-	fmt.Fprintln(os.Stderr, "warning:", risk)
-	if !mayAsk || !term.IsTerminal(syscall.Stdin) || !term.IsTerminal(syscall.Stdout) {
+	fmt.Fprintln(os.Stderr, "warning:", errors.Join(risk, doubt))
+	isScript := !term.IsTerminal(syscall.Stdin) || !term.IsTerminal(syscall.Stdout)
+	if !mustConfirm || (isScript && risk == nil) {
 		return nil
+	}
+	if isScript {
+		return broker.Refusef(broker.Denied, "fix that and repeat this command, or add --yes to enforce anyway",
+			"this could lock everyone out; access to this machine has not changed")
 	}
 	fmt.Fprint(os.Stderr, "this could lock everyone out; enforce anyway? [y/N] ")
 	var answer string
@@ -41,8 +46,8 @@ func confirmRisk(risk error, mayAsk bool) error {
 }
 
 // confirmEnrolment checks whether enforcing could lock everyone out, because no role applies to this host or its
-// enrolled addresses may be wrong. If so, confirmRisk warns the admin and may ask for confirmation.
-func confirmEnrolment(ctx context.Context, agentDir *storage.AgentDir, mayAsk bool) error {
+// enrolled addresses may be wrong. If so, confirmRisk warns the admin and may require confirmation.
+func confirmEnrolment(ctx context.Context, agentDir *storage.AgentDir, mustConfirm bool) error {
 	chain, host, err := agentDir.Policy()
 	if err != nil {
 		return err
@@ -52,10 +57,10 @@ func confirmEnrolment(ctx context.Context, agentDir *storage.AgentDir, mayAsk bo
 		return err
 	}
 	risk := invite.CheckRoles(chain.Current(), host.Name, host.Labels)
-	if held.TokenBody.Pool == "" {
-		risk = errors.Join(risk, checkOwnAddress(ctx, chain.Current(), host.Name, held.TokenBody.Addresses))
+	if held.TokenBody.Pool != "" { // nobody watches a pool's machine start, and it must not stay open
+		return confirmRisk(nil, risk, mustConfirm)
 	}
-	return confirmRisk(risk, mayAsk)
+	return confirmRisk(risk, checkOwnAddress(ctx, chain.Current(), host.Name, held.TokenBody.Addresses), mustConfirm)
 }
 
 // checkOwnAddress returns an error unless one of a host's addresses is known to be this machine's.

@@ -51,21 +51,64 @@ func (h *testHost) stderrOf(run func()) string {
 	return string(printed)
 }
 
-func TestTheFirstEnforceAsksIfNoRoleSelectsTheHost(t *testing.T) {
+func TestTheFirstEnforceNeedsConfirmationIfNoRoleSelectsTheHost(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
 	}
 	h.revise(func(doc *policy.Document) { doc.Roles = nil })
 	h.must(h.enrol(h.token("db1", nil)))
-	run := func() error { return enforceCommand.Setup(new(flag.FlagSet))(t.Context(), nil) }
+	flags := new(flag.FlagSet)
+	action := enforceCommand.Setup(flags)
+	run := func() error { return action(t.Context(), nil) }
 	h.want(h.onTerminal("", run), "cancelled")
 	h.want(h.onTerminal("y", run), noSystemd)
-	if printed := h.stderrOf(func() { h.want(run(), noSystemd) }); !strings.Contains(printed, "no role selects") {
-		t.Errorf("a script is not warned: %q", printed)
+	var err error
+	if printed := h.stderrOf(func() { err = run() }); !strings.Contains(printed, "no role selects") {
+		t.Errorf("a script is not told why: %q", printed)
 	}
+	h.want(err, "could lock everyone out")
+	h.must(flags.Set("yes", "true"))
+	h.want(run(), noSystemd)
+	h.must(flags.Set("yes", "false"))
+
+	// The package's upgrade and the agent run enforce on a host that already enforces.
 	h.setEnforcing(true)
-	h.want(h.onTerminal("", run), "sshd is not installed")
+	h.want(run(), "sshd is not installed")
+	h.setEnforcing(false)
+	t.Setenv(unattendedVariable, "1")
+	h.want(run(), "")
+}
+
+func TestJoinInAScriptDoesNotEnforceIfNoRoleSelectsTheHost(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.revise(func(doc *policy.Document) { doc.Roles = nil })
+	h.enrolWithNewJoinCode()
+	h.want(confirmEnrolment(t.Context(), h.agentDir(), true), "could lock everyone out")
+	h.want(confirmEnrolment(t.Context(), h.agentDir(), false), "")
+}
+
+func TestJoinInAScriptOnlyWarnsOfAnAddressOrAPoolWithoutRoles(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	wantWarning := func(says string) {
+		t.Helper()
+		printed := h.stderrOf(func() { h.want(confirmEnrolment(t.Context(), h.agentDir(), true), "") })
+		if !strings.Contains(printed, says) {
+			t.Errorf("no warning %q: %q", says, printed)
+		}
+	}
+	h.enrolWithNewJoinCode()
+	wantWarning("this machine is called vm1")
+	h.must(os.RemoveAll(agentDirPath))
+	h.revise(func(doc *policy.Document) { doc.Roles = nil })
+	h.must(h.enrol(h.ByInstance(h.Cloud, "1")))
+	wantWarning("no role selects")
 }
 
 func TestReplaceChecksAndAsksBeforeItChangesTheHost(t *testing.T) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/enforce"
 )
 
 // silent answers every question of a PAM module with an empty text.
@@ -48,6 +50,14 @@ func tryStack(stack, account, remoteHost string) error {
 		err = doctor.ErrPAMRefuses
 	}
 	return errors.Join(err, t.End())
+}
+
+// checkModule returns an error if adding our module to /etc/pam.d would make PAM refuse every login.
+func checkModule(ctx context.Context) error {
+	if found := doctor.CheckModule(ctx, doctor.HostState{Platform: platform, TryStack: tryStack}); len(found) > 0 {
+		return &enforce.Error{Finding: found[0]}
+	}
+	return nil
 }
 
 func checkAccount(t *pam.Transaction) error {

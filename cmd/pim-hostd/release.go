@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -10,6 +11,9 @@ import (
 )
 
 func observeHere(ctx context.Context) error {
+	if err := checkModule(ctx); err != nil {
+		return errors.Join(releaseHere(ctx), err) // observe must still turn enforcement off, and let people log in
+	}
 	back := doctor.IneffectiveRules(ctx, platform.Sudo)
 	if enforce.Enforcing() {
 		defer warnOfNotEnforcing() // also after an error, because the first step ends enforcement

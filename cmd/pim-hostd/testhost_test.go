@@ -30,6 +30,7 @@ type testHost struct {
 	*brokertest.Pools
 	t       *testing.T
 	printed strings.Builder
+	module  string // the path of pam_pim.so
 }
 
 const (
@@ -74,7 +75,22 @@ func newTestHost(t *testing.T) *testHost {
 	h.tool("sshd", "echo hostkey /etc/ssh/key")
 	h.tool("ssh-keygen", "exit 1")
 	h.tool(platform.PAM.Tool, "")
+	h.installModule()
 	return h
+}
+
+// installModule leaves libpam only pam_permit.so and pam_deny.so, and a copy of the first as our module.
+func (h *testHost) installModule() {
+	permits, err := filepath.Glob(platform.PAM.ModuleDir + "/pam_permit.so")
+	h.must(err)
+	dir := filepath.Dir(permits[0])
+	permit, errPermit := os.ReadFile(dir + "/pam_permit.so")
+	deny, errDeny := os.ReadFile(dir + "/pam_deny.so")
+	h.must(errors.Join(errPermit, errDeny, unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=755")))
+	h.module = dir + "/pam_pim.so"
+	h.write(h.module, string(permit))
+	h.write(dir+"/pam_permit.so", string(permit))
+	h.write(dir+"/pam_deny.so", string(deny))
 }
 
 func (h *testHost) must(err error) {

@@ -22,7 +22,7 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 		return nil
 	}
 	return finished(slices.Concat(checkAccounts(ctx, p), checkOwnLogins(ctx, p), checkBindings(), checkListening(ctx, p),
-		checkHostKeys(ctx, p)))
+		checkHostKeys(ctx, p), checkSudoProgram(ctx, p)))
 }
 
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.

@@ -22,7 +22,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
 		checkConnections, checkLoginsUnlessSkipped,
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool,
-		checkSpecialFiles, checkOwnAddresses} {
+		checkSpecialFiles, checkOwnAddresses, CheckModule} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
 	// Run checkRecording here only in observe mode. On an enforcing host it is part of CheckEnforcement, because the
@@ -40,7 +40,7 @@ func addHealthInputs(ctx context.Context, sum hash.Hash, p HostState) {
 	host := p.host()
 	fmt.Fprintln(sum, verifySecrets(), host.VerifyLinger(), checkClock(ctx, p), checkPolicyExpiry(ctx, p),
 		checkGroupLookup(ctx, p), checkDiskSpace(ctx, p), checkDrills(ctx, p), checkPool(ctx, p), checkBindings(),
-		checkSSHDEnvironment(p))
+		checkSSHDEnvironment(p), CheckModule(ctx, p), checkSudoProgram(ctx, p))
 	for _, account := range host.Logins {
 		why, _ := p.pamRefusal(string(account))
 		fmt.Fprintln(sum, why)

@@ -30,7 +30,7 @@ func Assess(ctx context.Context, p HostState, trial Outcome) Verdict {
 	v := Verdict{Mode: r.Mode, Version: r.Version, Policy: r.Policy, CheckedAt: r.CheckedAt, Findings: []Finding{},
 		Warnings: []Finding{}, Changes: append([]enforce.Change{}, trial.Changes...)}
 
-	for _, f := range slices.Concat(p.checkSettings(), finished(checkVersions(ctx, p)), trial.Refusals) {
+	for _, f := range slices.Concat(p.checkSettings(), finished(checkVersions(ctx, p)), CheckModule(ctx, p), trial.Refusals) {
 		if !slices.ContainsFunc(v.Findings, func(known Finding) bool { return known.What == f.What }) {
 			v.Findings = append(v.Findings, f)
 		}

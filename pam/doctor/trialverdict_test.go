@@ -15,6 +15,7 @@ import (
 
 func TestADamagedEnrolmentCannotEnforceButAMissingOneCan(t *testing.T) {
 	p := HostState{Platform: configfiles.Debian(), AgentDir: t.TempDir(), Now: time.Now}
+	p.TryStack = func(_, _, _ string) error { return nil }
 	refuses := func() bool {
 		p.Chain, p.Host, p.Unread = storage.ReadPolicy(p.AgentDir, slog.New(slog.DiscardHandler))
 		return slices.ContainsFunc(Assess(t.Context(), p, Outcome{}).Findings, func(f Finding) bool {

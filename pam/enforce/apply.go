@@ -62,7 +62,8 @@ func (h Host) unaccepted(ctx context.Context, check Check) []finding.Finding {
 func (h Host) refusalsBeforeWriting(ctx context.Context) []error {
 	var errs []error
 	_, exemptions := h.WithoutRefusedExemptions()
-	for _, refused := range slices.Concat(MissingMechanisms(ctx), exemptions, h.userServices(), h.VerifySELinux()) {
+	for _, refused := range slices.Concat(MissingMechanisms(ctx), exemptions, h.userServices(), h.VerifySELinux(),
+		h.verifyCustodiansSudo(ctx)) {
 		if !h.Accepts(refused) {
 			errs = append(errs, &Error{refused})
 		}

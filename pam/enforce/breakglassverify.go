@@ -12,13 +12,13 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// VerifyBreakglass checks what writeBreakglass and setCustodianLines wrote.
+// VerifyBreakglass checks what writeBreakglass and setCustodianLines wrote, and that custodians can run sudo.
 func (h Host) VerifyBreakglass(ctx context.Context) []finding.Finding {
 	if h.Breakglass == nil {
 		return h.verifyAccount()
 	}
 	return slices.Concat(h.verifyAccount(), h.verifyCustodianKeys(), h.verifyBreakglassFiles(), h.verifyCustodianStacks(),
-		h.verifySessionUnit(ctx))
+		h.verifySessionUnit(ctx), h.verifyCustodiansSudo(ctx))
 }
 
 func (h Host) verifyCustodianKeys() []finding.Finding {

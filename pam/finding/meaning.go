@@ -122,7 +122,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case RecorderMissing, RecordingStopped:
 		return Unfit, RecordedLogins + " " + RecordedSudo
 
-	case FilesExhausted, NameServiceHangs, PIDsExhausted, PolicyNotApplied:
+	case FilesExhausted, NameServiceHangs, PAMModuleUnloadable, PIDsExhausted, PolicyNotApplied, SudoUnusable:
 		return Unfit, ""
 	case PolicyPending:
 		// This finding is normal for a few seconds after each policy revision. It is not a connection problem, but is

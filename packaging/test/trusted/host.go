@@ -30,7 +30,8 @@ var hostBoundaries = []claim{{
 	"they keep the agent working on a machine that lacks resources; at worst a write or a start fails",
 }, {
 	append(in("pam/doctor/", "checkhealth.go", "custodians.go", "recording.go", "sshdlogin.go", "pamaccount.go",
-		"pool.go"), "pam/doctor.CheckLogins", "pam/enforce/selinux.go", "cmd/pim-hostd/doctorrest.go"),
+		"pool.go", "module.go"), "pam/doctor.CheckLogins", "pam/enforce/selinux.go", "pam/enforce/sudoprogram.go",
+		"cmd/pim-hostd/doctorrest.go"),
 	"they find what would refuse a valid login or lose a recording, and give advice",
 }, {
 	[]string{"pam/doctor/ineffectiverules.go"},

@@ -265,8 +265,10 @@ func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostNa
 	var stderr bytes.Buffer
 	second.Stderr = &stderr
 	out, err := second.Output()
-	if text := strings.Fields(string(out)); err != nil || len(text) != 2 || text[0] == "active" || text[1] != "0" {
-		failures = append(failures, "second login: "+lastLine(string(out), stderr.String(), err))
+	if err != nil {
+		failures = append(failures, "second login: "+lastLine("", stderr.String(), err))
+	} else if text := strings.Fields(string(out)); len(text) != 2 || text[0] == "active" || text[1] != "0" {
+		failures = append(failures, "second login: "+lastLine(string(out), "", nil))
 	}
 
 	alone := a.ssh(ctx, a.chosen()[:1], host, "true")
@@ -276,8 +278,12 @@ func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostNa
 	return failures
 }
 
+// afterReason matches the lines that follow the reason for a failure: the statistics of ssh, and sudo's guess at a fix.
+var afterReason = text.LazyRegexp(`(?m)^(Transferred: |Bytes per second: |sudo: If sudo is running in a container).*\n?`)
+
 // lastLine returns the last line of what a command printed, in a form that fits into a report.
 func lastLine(stdout, stderr string, err error) string {
+	stderr = afterReason().ReplaceAllString(stderr, "")
 	lines := strings.Split(strings.TrimSpace(stderr+"\n"+strings.TrimSpace(stdout)), "\n")
 	text := strings.TrimSpace(lines[len(lines)-1])
 	if text == "" {
