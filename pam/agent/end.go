@@ -13,6 +13,7 @@ import (
 	"pim-ssh/pam/agent/socketdir"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -84,6 +85,9 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, refused error) (time.Duration, error) {
 	why := "the grant has expired"
 	switch {
+	case g.EndedEarly() && g.Tombstone.How == storage.EndedByRevoke:
+		why = "it was revoked, or you or an approver was blocked or lost a role; to see why and what to do, run on your " +
+			"computer: pim-ssh show " + string(g.ID)
 	case g.EndedEarly():
 		why = "ended by " + string(g.Tombstone.How)
 	case refused != nil:

@@ -20,7 +20,6 @@ type Change struct {
 	// once after the two steps, instead of after each.
 	both          bool
 	SkipsReplaced bool // if set, an unblock skips the user's old keys that the policy has replaced
-	isLeaver      bool // if set, the user is being removed, so their former keys are blocked too
 
 	Revisions []*policy.Document // the current revision, and any that have not taken effect yet
 }

@@ -40,7 +40,8 @@ func (typed Change) ApplyToKeys(ctx context.Context, c *cli.Connection) (stateme
 	case len(keys) == 0:
 		return "", cli.Missing("pim-ssh block --list", "no current key of %s is blocked", of)
 	}
-	return of, typed.submitWithWaiting(ctx, c, statement.Block{Of: of, Keys: keys, Lift: typed.Lift, Why: typed.Why})
+	return of, submitWithWaiting(c, statement.Block{Of: of, Keys: keys, Lift: typed.Lift, Why: typed.Why},
+		func(body statement.Block) error { return typed.submitKeys(ctx, c, body) })
 }
 
 // withoutReplaced returns the keys to unblock for a user, leaving out old keys that the policy has replaced. For
@@ -58,18 +59,22 @@ func withoutReplaced(c *cli.Connection, of statement.Person, keys []statement.Ke
 	return current
 }
 
-func (typed Change) submitKeys(ctx context.Context, c *cli.Connection, body statement.Block) (err error) {
+func sendBlock(ctx context.Context, c *cli.Connection, body statement.Block) (_ api.Answer, err error) {
+	if body.Head, err = c.Head(statement.KindBlock, client.FilingLife); err != nil {
+		return api.Answer{}, err
+	}
+	return c.Submit(ctx, body)
+}
+
+func (typed Change) submitKeys(ctx context.Context, c *cli.Connection, body statement.Block) error {
 	if body.Lift {
 		// Wait, so that the unblock has a later timestamp than the block. Hosts would ignore it otherwise, and
 		// timestamps are in whole seconds.
 		time.Sleep(time.Second)
 	}
 
-	if body.Head, err = c.Head(statement.KindBlock, client.FilingLife); err != nil {
-		return err
-	}
 	open, _ := c.UnverifiedGrants(ctx) // best effort: used only to print which grants ended
-	answer, err := c.Submit(ctx, body)
+	answer, err := sendBlock(ctx, c, body)
 	if err != nil {
 		return err
 	}
@@ -83,11 +88,6 @@ func (typed Change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 
 	if c.JSON() {
 		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
-	}
-	if typed.isLeaver { // the removal that follows says what stays open
-		c.Term.Info("blocked %s of %s", text.Count(len(body.Keys), "key"), body.Of)
-		WarnOfPoolKeys(c, body.Of)
-		return nil
 	}
 	printChange(c, body)
 	body.Keys = slices.DeleteFunc(body.Keys, statement.Key.IsPasskey)
@@ -136,7 +136,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 		return
 	}
 	hasOthers := len(lists.Without(c.Policy().People[body.Of].Keys, body.Keys...)) > 0
-	c.Term.Info(`if %s has left, a steward runs: pim-ssh user remove %[1]s --block --why "…"`, body.Of)
+	c.Term.Info(`if %s has left, a steward runs: pim-ssh user remove %[1]s --why "…"`, body.Of)
 	c.Term.Info("otherwise, a steward runs: %s", ReplaceKeyCommand(body.Of, body.Keys[listed], hasOthers))
 	WarnOfPoolKeys(c, body.Of)
 	if c.Policy().Steward(body.Of) {
@@ -186,7 +186,7 @@ func ReplaceKeyCommand(of statement.Person, key statement.Key, hasOthers bool) s
 // public key file.
 //
 // For an unblock, only blocked keys can match. For a block, any key that the policy has ever listed can match. However,
-// blocking a current user by name leaves out their former keys, unless the user is being removed.
+// blocking a current user by name leaves out their former keys.
 func (typed Change) findKeys(ctx context.Context, c *cli.Connection) (statement.Person, []statement.Key, error) {
 	name := typed.Name
 	blocked := typed.Lift
@@ -202,7 +202,7 @@ func (typed Change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 	_, isMachine := c.Policy().Machines[statement.Person(name)]
 	matches := func(key statement.Key) bool {
 		listsKey := func(doc *policy.Document) bool { return doc.HoldsKeyOrPasskey(owners[key], key) }
-		return string(owners[key]) == name && (blocked || !isListed || typed.isLeaver || slices.ContainsFunc(typed.Revisions, listsKey))
+		return string(owners[key]) == name && (blocked || !isListed || slices.ContainsFunc(typed.Revisions, listsKey))
 	}
 	if !slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(name)) {
 		matches = cli.KeyNamed(name)

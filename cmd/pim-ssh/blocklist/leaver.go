@@ -1,56 +1,210 @@
 package blocklist
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// BlockLeaver blocks a user who is about to be removed from the policy, or has been. It skips what is blocked already, so
-// repeating it raises no second alert.
-func BlockLeaver(ctx context.Context, c *cli.Connection, user statement.Person, why string) (err error) {
-	defer Save(ctx, c)
-	keys, subjects := UnblockedCredentials(ctx, c, user)
-	open, _ := c.UnverifiedGrants(ctx) // best effort: used only to print which grants ended
-	if len(keys) > 0 {
-		err = Change{both: true, isLeaver: true}.submitWithWaiting(ctx, c, statement.Block{Of: user, Keys: keys, Why: why})
+// Leaver is a user who leaves the policy, with the credentials that must stop working.
+type Leaver struct {
+	User     statement.Person
+	Keys     []statement.Key
+	Subjects []api.SeenSubject
+}
+
+// FindLeaver returns every key that any revision has listed for a user, and their latest SSO identities, including those
+// that pending revisions would add. It leaves out what the current or the next revision gives to somebody else, as after
+// a change of name.
+func FindLeaver(chain policy.Chain, next *policy.Document, user statement.Person, pending ...*policy.Document) Leaver {
+	l := Leaver{User: user}
+	history := lists.Keep(slices.Collect(chain.Versions(1, policy.TopicUser(user))), func(doc *policy.Document) bool {
+		_, isListed := doc.People[user]
+		return isListed
+	})
+	for _, doc := range slices.Concat(pending, history) {
+		l.Keys = slices.Concat(l.Keys, doc.People[user].Keys, doc.People[user].Passkeys)
 	}
-	if len(subjects) > 0 {
-		err = errors.Join(err, submitSubjects(ctx, c, statement.SubjectBlock{Of: user, Why: why}, subjects, true))
+	l.Keys = lists.SortedSet(l.Keys)
+	// Ignore older subjects, which may be typing errors that name other users. The error means that there is no subject.
+	l.Subjects, _ = ListedSubjects(slices.Concat(pending, history[:min(1, len(history))]), user, "")
+
+	for _, doc := range []*policy.Document{chain.Current(), next} {
+		l.Keys = lists.Drop(l.Keys, func(key statement.Key) bool {
+			owner, isListed := doc.KeyOrPasskeyOwner(key)
+			return (isListed && owner != user) || slices.Contains(broker.Unblockable(doc), key)
+		})
+		l.Subjects = lists.Drop(l.Subjects, func(s api.SeenSubject) bool {
+			owner, isListed := doc.SubjectOwner(s.Issuer, s.Subject)
+			_, isIssuer := doc.Issuers[s.Issuer]
+			return (isListed && owner != user) || !isIssuer
+		})
 	}
-	printEnded(ctx, c, open, user, false)
+	return l
+}
+
+// DroppedBy returns the users whom the next revision drops, except those who have nothing to block.
+func DroppedBy(chain policy.Chain, next *policy.Document) (leavers []Leaver) {
+	for _, user := range lists.SortedKeys(chain.Current().People) {
+		if _, stays := next.People[user]; !stays {
+			leavers = append(leavers, FindLeaver(chain, next, user))
+		}
+	}
+	return lists.Drop(leavers, Leaver.IsEmpty)
+}
+
+// IsEmpty reports whether there is nothing to block.
+func (l Leaver) IsEmpty() bool { return len(l.Keys)+len(l.Subjects) == 0 }
+
+// BlockLostKeys blocks every key that a user has had, except those to keep.
+func BlockLostKeys(ctx context.Context, c *cli.Connection, user statement.Person, yes bool, keep ...statement.Key) error {
+	lost := Leaver{User: user, Keys: lists.Without(FindLeaver(c.Chain(), c.Policy(), user).Keys, keep...)}
+	_, err := lost.Block(ctx, c, "lost computer", yes)
 	return err
 }
 
-// UnblockedCredentials returns the keys and SSO identities of a current or former user that the brokers do not report as blocked.
-// It leaves out those that now belong to another user, as after a change of name.
-func UnblockedCredentials(ctx context.Context, c *cli.Connection, user statement.Person) ([]statement.Key, []api.SeenSubject) {
-	typed := Change{Name: string(user), isLeaver: true, Revisions: CurrentAndPendingRevisions(ctx, c)}
-	for doc := range c.Chain().Versions(1, policy.TopicUser(user)) { // newest first
-		if _, isListed := doc.People[user]; isListed {
-			typed.Revisions = append(typed.Revisions, doc)
-			break
+// Block blocks one leaver, and reports whether they are blocked now. On a terminal, it first asks whether other users'
+// grants may end, unless yes is set.
+func (l Leaver) Block(ctx context.Context, c *cli.Connection, why string, yes bool) (bool, error) {
+	open, _ := c.UnverifiedGrants(ctx) // best effort: a block must work even if grants cannot be listed
+	due, spared := planBlocks(ctx, c, []Leaver{l})
+	WarnOfSpared(c, spared)
+	if len(due) == 0 {
+		return len(spared) == 0, nil
+	}
+
+	if approved := approvedBy(l.User, open); len(approved) > 0 && !yes && c.MayAsk() {
+		card := term.Card{Title: fmt.Sprintf("a block of %s also ends the grants that they approved, with their sessions", l.User),
+			Fields: []term.Field{{Label: "ends", Lines: approved}}}
+		if err := c.Agree(ctx, card, false, fmt.Sprintf("block %s now?", l.User), cli.Invalid("", "nothing was blocked")); err != nil {
+			return false, err
 		}
 	}
 
-	// The first two calls fail only if the user has nothing of that kind. If the others fail, nothing counts as blocked.
-	_, keys, _ := typed.findKeys(ctx, c)
-	subjects, _ := ListedSubjects(typed.Revisions, user, "")
-	blockedKeys, _ := BlockedKeys(ctx, c)
-	blockedSubjects, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+	defer Save(ctx, c)
+	err := due[0].submit(ctx, c, why)
+	printEnded(ctx, c, open, l.User, false)
+	return err == nil, err
+}
 
-	keys = slices.DeleteFunc(keys, func(key statement.Key) bool {
-		return slices.ContainsFunc(blockedKeys, func(b broker.BlockedKey) bool { return b.Key == key })
+// approvedBy describes the grants that a user has approved.
+func approvedBy(user statement.Person, grants []api.GrantView) (lines []string) {
+	for _, g := range grants {
+		if slices.ContainsFunc(g.Dossier.Decisions, func(p statement.Proof) bool { return summary.Body[statement.Decision](p).Person == user }) {
+			lines = append(lines, fmt.Sprintf("%s (%s, %s)", cli.ShortID(g.ID), g.Person, g.Role))
+		}
+	}
+	return lines
+}
+
+// BlockLeavers blocks leavers without asking. It returns those whom it must spare (see planBlocks).
+func BlockLeavers(ctx context.Context, c *cli.Connection, leavers []Leaver, why string) (spared []Leaver, err error) {
+	if len(leavers) == 0 {
+		return nil, nil
+	}
+	defer Save(ctx, c)
+	due, spared := planBlocks(ctx, c, leavers)
+	for _, l := range due {
+		err = errors.Join(err, l.submit(ctx, c, why))
+	}
+	return spared, err
+}
+
+// WarnOfSpared says who was not blocked, and how to finish the job.
+func WarnOfSpared(c *cli.Connection, spared []Leaver) {
+	for _, l := range spared {
+		reason := "the policy cannot be changed without them"
+		if l.User == c.Person() {
+			reason = "you still need your key"
+		}
+		c.Term.Warn("%s is NOT blocked, because %s; once the revision is in effect, a steward runs:", l.User, reason)
+		for _, key := range l.Keys {
+			c.Term.Warn(`  pim-ssh block %s --why "…"`, key.Fingerprint())
+		}
+	}
+}
+
+// planBlocks leaves out what is blocked already, so that a repeated command raises no second alert. It spares the caller,
+// and it spares stewards if too few others could sign a revision.
+func planBlocks(ctx context.Context, c *cli.Connection, leavers []Leaver) (due, spared []Leaver) {
+	// If these calls fail, nothing counts as blocked.
+	keys, _ := BlockedKeys(ctx, c)
+	subjects, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+	blocked := Blocks{keys, subjects}
+
+	doc := c.Policy()
+	canSign := lists.Keep(doc.Stewards.People, func(steward statement.Person) bool {
+		return !slices.ContainsFunc(leavers, func(l Leaver) bool { return l.User == steward }) &&
+			slices.ContainsFunc(doc.People[steward].Keys, func(key statement.Key) bool {
+				return !blocked.hasKey(key) && (key.SecurityKey() || doc.Stewards.SecondFactor == policy.NoFactor)
+			})
 	})
-	return keys, slices.DeleteFunc(subjects, func(s api.SeenSubject) bool {
-		owner, isListed := c.Policy().SubjectOwner(s.Issuer, s.Subject)
-		return (isListed && owner != user) ||
-			slices.ContainsFunc(blockedSubjects, func(b api.BlockedSubject) bool { return b.Issuer == s.Issuer && b.Subject == s.Subject })
-	})
+
+	for _, l := range leavers {
+		l.Keys = lists.Drop(l.Keys, blocked.hasKey)
+		l.Subjects = lists.Drop(l.Subjects, func(s api.SeenSubject) bool {
+			return blocked.hasSubject(api.BlockedSubject{Issuer: s.Issuer, Subject: s.Subject})
+		})
+		entry, isListed := doc.People[l.User]
+		hasOnlyOldKeys := isListed && len(l.Subjects) == 0 && len(lists.Without(l.Keys, entry.Keys...)) == len(l.Keys)
+		isNeeded := l.User == c.Person() || (doc.Steward(l.User) && len(canSign) < doc.Stewards.Threshold)
+		switch {
+		case l.IsEmpty():
+		case isNeeded && !hasOnlyOldKeys:
+			spared = append(spared, l)
+		default:
+			due = append(due, l)
+		}
+	}
+	return due, spared
+}
+
+// submit prints only to stderr, because stdout has the result of the command that removes the user.
+func (l Leaver) submit(ctx context.Context, c *cli.Connection, why string) error {
+	err := sendKeyBlocks(ctx, c, l.User, l.Keys, why)
+	for _, s := range l.Subjects {
+		_, failed := sendSubjectBlock(ctx, c, statement.SubjectBlock{Of: l.User, Issuer: s.Issuer, Subject: s.Subject, Why: why})
+		err = errors.Join(err, failed)
+	}
+	if err != nil {
+		return fmt.Errorf("%s is NOT blocked: %w", l.User, err)
+	}
+
+	what := text.Count(len(l.Keys), "key")
+	if len(l.Subjects) > 0 {
+		what += " and the SSO identity"
+	}
+	c.Term.Info(`blocked %s of %s; to undo that: pim-ssh unblock %[2]s --why "…"`, what, l.User)
+	WarnOfPoolKeys(c, l.User)
+	return nil
+}
+
+// sendKeyBlocks blocks each key under the name of its last owner, as brokers require. That is the given user if no revision
+// has listed the key yet.
+func sendKeyBlocks(ctx context.Context, c *cli.Connection, user statement.Person, keys []statement.Key, why string) (err error) {
+	byOwner := map[statement.Person][]statement.Key{}
+	for _, key := range keys {
+		owner, _ := c.Chain().LastOwner(key)
+		owner = cmp.Or(owner, user)
+		byOwner[owner] = append(byOwner[owner], key)
+	}
+	for _, owner := range lists.SortedKeys(byOwner) {
+		err = errors.Join(err, submitWithWaiting(c, statement.Block{Of: owner, Keys: byOwner[owner], Why: why}, func(body statement.Block) error {
+			_, err := sendBlock(ctx, c, body)
+			return err
+		}))
+	}
+	return err
 }

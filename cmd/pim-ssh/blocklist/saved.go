@@ -1,112 +1,59 @@
 package blocklist
 
 import (
+	"cmp"
 	"context"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// savedBlocks is a local copy of the blocked keys and SSO identities, as last fetched from the brokers. pim-ssh cluster
-// restore uses it to find the blocks that a backup lacks, because no broker is running then.
-type savedBlocks struct {
+// Blocks is a list of blocked keys and SSO identities.
+type Blocks struct {
 	Keys     []broker.BlockedKey  `json:"keys"`
 	Subjects []api.BlockedSubject `json:"subjects"`
-	Epoch    *uint64              `json:"epoch"` // nil if release 0.5.0 saved the list
-
-	// Lost holds the blocks that a restore from backup has undone. It maps each key or SSO identity to the command that
-	// blocks it again.
-	Lost map[string]string `json:"lost"`
 }
 
-const savedFile = "blocks"
-
-// Save stores the current blocks on this computer for a later restore, and warns about blocks that a restore has lost.
-// If the brokers do not answer, it keeps the previous list.
-func Save(ctx context.Context, c *cli.Connection) {
-	brokers, err := c.API(ctx)
-	if err != nil || !c.SeesEverything() {
-		return
-	}
-	keys, keysErr := brokers.BlockedKeys(ctx)
-	subjects, subjectsErr := brokers.BlockedSubjects(ctx)
-	// Find out the brokers' epoch, a number that changes with each restore from backup. The response to a host search
-	// includes it; the hosts themselves are not needed.
-	search, searchErr := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()})
-	if errors.Join(keysErr, subjectsErr, searchErr) != nil {
-		return
-	}
-
-	before, path := load(c.Env)
-	now := savedBlocks{keys, subjects, &search.Position.Epoch, map[string]string{}}
-	maps.Copy(now.Lost, before.Lost)
-	if before.Epoch != nil && *now.Epoch != *before.Epoch {
-		maps.Copy(now.Lost, before.commands())
-	}
-	for blocked := range now.commands() {
-		delete(now.Lost, blocked)
-	}
-
-	for _, command := range slices.Sorted(maps.Values(now.Lost)) {
-		c.Term.Warn("a restore may have lost this block: %s", command)
-	}
-	if len(now.Lost) > 0 {
-		c.Term.Warn("repeat the blocks that you still need; to forget the others, delete %s", path)
-	}
-
-	data, _ := json.Marshal(now) // cannot fail: all of it was decoded from JSON
-	if err := cli.WriteFile(path, data, 0o600); err != nil {
-		c.Term.Warn("cannot save the list of blocks, so a restore from this computer would not name them: %s", err)
-	}
+func (b Blocks) hasKey(key statement.Key) bool {
+	return slices.ContainsFunc(b.Keys, func(one broker.BlockedKey) bool { return one.Key == key })
 }
 
-func load(env *cli.Env) (saved savedBlocks, path string) {
-	path, _ = env.StatePath(savedFile) // cannot fail: the caller has already read the policy from there
-	data, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(data, &saved)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		env.Term.Warn("cannot tell which blocks a restore loses, because %s is unreadable: %s", path, err)
-	}
-	return saved, path
-}
-
-// LostByRestore returns a `pim-ssh block` command for each block that restoring the backup would lose. It knows only the
-// blocks that are saved on this computer.
-func LostByRestore(env *cli.Env, backup *fsm.State, end statement.Time) []string {
-	saved, _ := load(env)
-	saved.Keys = slices.DeleteFunc(saved.Keys, func(b broker.BlockedKey) bool {
-		return b.At < end || backup.CheckNotBlocked(b.Key) != nil
+// hasSubject compares names only for workload identities, whose blocks have no subject.
+func (b Blocks) hasSubject(s api.BlockedSubject) bool {
+	return slices.ContainsFunc(b.Subjects, func(one api.BlockedSubject) bool {
+		return one.Issuer == s.Issuer && one.Subject == s.Subject && (s.Subject != "" || one.Of == s.Of)
 	})
-	kept := backup.BlockedSubjects()
-	saved.Subjects = slices.DeleteFunc(saved.Subjects, func(b api.BlockedSubject) bool {
-		return b.At < end || slices.Contains(kept, fsm.BlockedSubject(b))
-	})
-	return slices.Sorted(maps.Values(saved.commands()))
 }
 
-// commands maps each blocked key or identity to the command that blocks it again.
-func (s savedBlocks) commands() map[string]string {
-	commands := map[string]string{}
-	for _, b := range s.Keys {
-		commands[string(b.Key)] = blockCommand(b.Key.Fingerprint(), "--why", fmt.Sprintf("%s: %s", b.Of, b.Why))
+func (b Blocks) without(other Blocks) Blocks {
+	return Blocks{lists.Drop(b.Keys, func(one broker.BlockedKey) bool { return other.hasKey(one.Key) }),
+		lists.Drop(b.Subjects, other.hasSubject)}
+}
+
+func (b Blocks) with(other Blocks) Blocks {
+	return Blocks{slices.Concat(b.Keys, other.Keys), slices.Concat(b.Subjects, other.Subjects)}
+}
+
+// Commands returns the `pim-ssh block` command for each block.
+func (b Blocks) Commands() (commands []string) {
+	for _, one := range b.Keys {
+		commands = append(commands, blockCommand(one.Key.Fingerprint(), "--why", fmt.Sprintf("%s: %s", one.Of, one.Why)))
 	}
-	for _, b := range s.Subjects {
-		if b.Subject == "" {
-			commands[string(b.Of)] = blockCommand(string(b.Of), "--why", b.Why)
+	for _, one := range b.Subjects {
+		if one.Subject == "" {
+			commands = append(commands, blockCommand(string(one.Of), "--why", one.Why))
 		} else {
-			commands[string(b.Issuer)+":"+b.Subject] = blockCommand(string(b.Of), "--subject", b.Subject, "--why", b.Why)
+			commands = append(commands, blockCommand(string(one.Of), "--subject", one.Subject, "--why", one.Why))
 		}
 	}
 	return commands
@@ -118,4 +65,104 @@ func blockCommand(args ...string) string {
 		command += " " + cli.ShellWord(arg)
 	}
 	return command
+}
+
+// Repeat signs the blocks again. It refuses the caller's own keys, because the brokers supplied the list.
+func (b Blocks) Repeat(ctx context.Context, c *cli.Connection) (err error) {
+	defer Save(ctx, c)
+	for _, one := range b.Keys {
+		if c.Policy().HoldsKey(c.Person(), one.Key) {
+			err = errors.Join(err, cli.Denied("pim-ssh block --list", "%s is your own key, so it was not blocked", one.Key.Fingerprint()))
+		} else {
+			err = errors.Join(err, sendKeyBlocks(ctx, c, one.Of, []statement.Key{one.Key}, one.Why))
+		}
+	}
+	for _, one := range b.Subjects {
+		_, failed := sendSubjectBlock(ctx, c, statement.SubjectBlock{Of: one.Of, Issuer: one.Issuer, Subject: one.Subject, Why: one.Why})
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
+// savedBlocks is a local copy of the blocks, as last fetched from the brokers.
+type savedBlocks struct {
+	Blocks `json:",embed"`
+	Epoch  uint64 `json:"epoch"`
+	Lost   Blocks `json:"lost_blocks"` // the blocks of earlier epochs that have not been repeated
+
+	path string
+}
+
+func load(env *cli.Env) (saved savedBlocks) {
+	saved.path, _ = env.StatePath("blocks") // cannot fail: the caller has already read the policy from there
+	data, err := os.ReadFile(saved.path)
+	if err == nil {
+		err = json.Unmarshal(data, &saved)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		env.Term.Warn("cannot tell which blocks a restore loses, because %s is unreadable: %s", saved.path, err)
+	}
+	return saved
+}
+
+func (s savedBlocks) write(env *cli.Env) {
+	data, _ := json.Marshal(s) // cannot fail: all of it was decoded from JSON
+	if err := cli.WriteFile(s.path, data, 0o600); err != nil {
+		env.Term.Warn("cannot save the list of blocks, so a restore from this computer would not name them: %s", err)
+	}
+}
+
+// Save stores the current blocks on this computer for a later restore, and warns about blocks that a restore has lost.
+// If the brokers do not answer, it keeps the previous list.
+func Save(ctx context.Context, c *cli.Connection) {
+	if !c.SeesEverything() {
+		return
+	}
+	lost, _ := Lost(ctx, c)
+	commands := lost.Commands()
+	for _, command := range commands {
+		c.Term.Warn("a restore may have lost this block: %s", command)
+	}
+	if len(commands) > 0 {
+		c.Term.Warn("to repeat them: pim-ssh cluster restore --finish; to forget them, delete %s", load(c.Env).path)
+	}
+}
+
+// Lost stores the current blocks on this computer, and returns those that it knew before a restore and the brokers lack.
+func Lost(ctx context.Context, c *cli.Connection) (Blocks, error) {
+	keys, keysErr := BlockedKeys(ctx, c)
+	subjects, subjectsErr := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+	// Find out the brokers' epoch, a number that changes with each restore from backup. The response to a host search
+	// includes it; the hosts themselves are not needed.
+	search, searchErr := cli.Read(ctx, c, func(brokers *api.Client, ctx context.Context) (api.HostMatches, error) {
+		return brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()})
+	})
+	if err := cmp.Or(keysErr, subjectsErr, searchErr); err != nil {
+		return Blocks{}, err
+	}
+
+	saved := load(c.Env)
+	if saved.Epoch != search.Position.Epoch {
+		saved.Lost = saved.Lost.with(saved.Blocks)
+	}
+	saved.Blocks = Blocks{keys, subjects}
+	saved.Epoch = search.Position.Epoch
+	saved.Lost = saved.Lost.without(saved.Blocks)
+	saved.write(c.Env)
+	return saved.Lost, nil
+}
+
+// LostByRestore returns the blocks that this computer knows, and that restoring the backup would lose. It forgets a block
+// that is older than the backup's end and not in the backup, because that block was lifted.
+func LostByRestore(env *cli.Env, backup *fsm.State, end statement.Time) Blocks {
+	kept := Blocks{Keys: backup.BlockedKeys()}
+	for _, b := range backup.BlockedSubjects() {
+		kept.Subjects = append(kept.Subjects, api.BlockedSubject(b))
+	}
+
+	saved := load(env)
+	saved.Keys = lists.Drop(saved.Keys, func(b broker.BlockedKey) bool { return b.At < end && !kept.hasKey(b.Key) })
+	saved.Subjects = lists.Drop(saved.Subjects, func(b api.BlockedSubject) bool { return b.At < end && !kept.hasSubject(b) })
+	saved.write(env)
+	return saved.Lost.with(saved.Blocks).without(kept)
 }

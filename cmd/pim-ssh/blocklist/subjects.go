@@ -36,33 +36,27 @@ func (typed Change) ApplyToSubjects(ctx context.Context, c *cli.Connection) erro
 	if err != nil {
 		return err
 	}
-	return submitSubjects(ctx, c, statement.SubjectBlock{Of: of, Subject: typed.Subject, Lift: typed.Lift, Why: typed.Why},
-		found, typed.both)
-}
 
-func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.SubjectBlock, found []api.SeenSubject, keysToo bool) error {
 	open, _ := c.UnverifiedGrants(ctx) // best effort: used only to print which grants ended
 	for _, one := range found {
-		body := typed
-		body.Issuer = one.Issuer
-		body.Subject = one.Subject
+		body := statement.SubjectBlock{Of: of, Issuer: one.Issuer, Subject: one.Subject, Lift: typed.Lift, Why: typed.Why}
 		if err := submitSubject(ctx, c, body); err != nil {
 			return err
 		}
 	}
 
-	if !keysToo {
-		printEnded(ctx, c, open, typed.Of, typed.Lift)
+	if !typed.both {
+		printEnded(ctx, c, open, of, typed.Lift)
 	}
 	switch {
 	case c.JSON():
 	case typed.Lift:
-		c.Term.Info("unblocked %s; requests and grants that the block ended are not restored", typed.Of)
-		if _, isMachine := c.Policy().Machines[typed.Of]; !isMachine {
-			c.Term.Info("next, %s runs: pim-ssh login --fresh", typed.Of)
+		c.Term.Info("unblocked %s; requests and grants that the block ended are not restored", of)
+		if _, isMachine := c.Policy().Machines[of]; !isMachine {
+			c.Term.Info("next, %s runs: pim-ssh login --fresh", of)
 		}
 	default:
-		whose := string(typed.Of)
+		whose := string(of)
 		if typed.Subject != "" {
 			whose = fmt.Sprintf("subject %q", typed.Subject)
 		}
@@ -70,17 +64,21 @@ func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.Subj
 	}
 
 	if typed.Lift {
-		warnOfRevivedSessions(ctx, c, typed.Of, found)
+		warnOfRevivedSessions(ctx, c, of, found)
 		return nil
 	}
-	return checkIsUsersSubject(ctx, c, typed.Of, typed.Subject)
+	return checkIsUsersSubject(ctx, c, of, typed.Subject)
 }
 
-func submitSubject(ctx context.Context, c *cli.Connection, body statement.SubjectBlock) (err error) {
+func sendSubjectBlock(ctx context.Context, c *cli.Connection, body statement.SubjectBlock) (_ api.Answer, err error) {
 	if body.Head, err = c.Head(statement.KindSubjectBlock, client.FilingLife); err != nil {
-		return err
+		return api.Answer{}, err
 	}
-	answer, err := c.Submit(ctx, body)
+	return c.Submit(ctx, body)
+}
+
+func submitSubject(ctx context.Context, c *cli.Connection, body statement.SubjectBlock) error {
+	answer, err := sendSubjectBlock(ctx, c, body)
 	if err != nil {
 		return err
 	}

@@ -14,21 +14,13 @@ import (
 // This file warns about two risks: that a user still has access after their SSO identity is blocked, and that a thief
 // regains access when it is unblocked.
 
-// checkIsUsersSubject warns if a user may still have access under another identity after a block with --subject. It
-// returns an error instead if the command is run by one of the policy's blockers. Those are typically programs, such as
-// an HR system, so nobody would read a warning.
+// checkIsUsersSubject returns an error if a user may still have access under another identity after a block with --subject.
 func checkIsUsersSubject(ctx context.Context, c *cli.Connection, of statement.Person, subject string) error {
 	if subject == "" || !of.FromDirectory() {
 		return nil
 	}
-	other, doubt := otherIdentity(ctx, c, of, subject)
-	next := fmt.Sprintf(`if that is the same user: pim-ssh block %s --why "…"`, other)
-	switch {
-	case other == "":
-	case c.Policy().Blocker(c.Person()):
-		return cli.Invalid(next, "%s", doubt)
-	default:
-		c.Term.Warn("%s; %s", doubt, next)
+	if other, doubt := otherIdentity(ctx, c, of, subject); other != "" {
+		return cli.Invalid(fmt.Sprintf(`if that is the same user: pim-ssh block %s --why "…"`, other), "%s", doubt)
 	}
 	return nil
 }

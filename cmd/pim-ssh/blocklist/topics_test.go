@@ -30,3 +30,9 @@ func TestTopicsOfAFormerUsersSubject(t *testing.T) {
 		return fmt.Sprint(Change{}.subjectsToBlock(t.Context(), &cli.Connection{Client: joined}, "mallory", "id-mallory"))
 	}, func(doc *policy.Document) { delete(doc.People, "mallory") })
 }
+
+func TestTopicsOfALeaver(t *testing.T) {
+	d := brokertest.New(t, brokertest.NewProvider(t, "corp").AddTo)
+	topictest.Compare(d, func(c policy.Chain) any { return FindLeaver(c, c.Current(), "mallory") },
+		func(doc *policy.Document) { delete(doc.People, "mallory") })
+}

@@ -46,15 +46,15 @@ func isWaiting(c *cli.Connection, key statement.Key) bool {
 // submitWithWaiting submits a block that may include keys that only a pending policy revision lists. Brokers may refuse
 // such a block. In that case, submitWithWaiting blocks the user's other keys, and returns an error that says that the
 // pending keys are not blocked.
-func (typed Change) submitWithWaiting(ctx context.Context, c *cli.Connection, body statement.Block) error {
+func submitWithWaiting(c *cli.Connection, body statement.Block, submit func(statement.Block) error) error {
 	listed := lists.Drop(body.Keys, func(key statement.Key) bool { return isWaiting(c, key) })
-	err := typed.submitKeys(ctx, c, body)
+	err := submit(body)
 	if err == nil || body.Lift || len(listed) == len(body.Keys) {
 		return err
 	}
 	if len(listed) > 0 {
 		body.Keys = listed
-		if err := typed.submitKeys(ctx, c, body); err != nil {
+		if err := submit(body); err != nil {
 			return err
 		}
 	}

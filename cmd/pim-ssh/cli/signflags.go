@@ -13,6 +13,7 @@ import (
 // SignFlags are the flags of every command that signs a policy revision, apart from --key, which is global.
 type SignFlags struct {
 	Yes, AllowUnreadable bool
+	BlockReason          string // why the users whom the revision drops are blocked; may be empty
 }
 
 // Add adds --yes and --allow-unreadable to a command.

@@ -60,6 +60,12 @@ func AddUser(ctx context.Context, env *cli.Env, name string, o AddOptions) error
 		return err
 	}
 
+	if ch.purpose == lostComputer {
+		if err := blocklist.BlockLostKeys(ctx, c, user, o.Edit.Yes, inv.Key); err != nil {
+			return err
+		}
+	}
+
 	if inv.isOpen() {
 		inv.Limits = ch.limits
 		if err := inv.file.write(inv); err != nil {

@@ -8,7 +8,6 @@ import (
 	"pim-ssh/broker/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -41,19 +40,7 @@ func (ch *change) readKeys(ctx context.Context, c *cli.Connection, o AddOptions)
 	if len(ch.keys) == 0 {
 		return cli.Invalid("pim-ssh user show "+string(ch.user), "--lost needs a new key")
 	}
-	remindToBlock(c, ch.user)
 	return nil
-}
-
-func remindToBlock(c *cli.Connection, user statement.Person) {
-	if n := len(c.Policy().People[user].Keys); n > 1 {
-		c.Term.Warn("this replaces all %d keys of %s; to find and block only the lost one instead: pim-ssh user show %[2]s", n, user)
-	}
-	// Skip the reminder if the steward is replacing their own keys. If they blocked those keys first, they could no
-	// longer propose this change.
-	if user != c.Person() {
-		c.Term.Warn("this does not block the old keys; if nobody has yet, run this before you sign: pim-ssh block %s --why \"lost computer\"", user)
-	}
 }
 
 // checkMFA fails if the user's new rights require a security key and the user would have none.

@@ -138,9 +138,6 @@ func (inv *invitation) open(ctx context.Context, factor policy.FactorKind, purpo
 	inv.Factor = factor
 	inv.Purpose = purpose
 	inv.Approval = approval
-	if purpose == lostComputer {
-		remindToBlock(inv.c, inv.user)
-	}
 	return inv.file.write(inv)
 }
 

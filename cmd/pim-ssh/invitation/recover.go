@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"
 	"pim-ssh/cmd/pim-ssh/policyedit"
@@ -57,7 +59,14 @@ func Recover(ctx context.Context, env *cli.Env, signedPolicy []byte, typed cli.S
 	if doc.ListsKey(ch.user, own.Key) {
 		env.Term.Warn("the policy lists your key %s; if the lost computer has it too, run: pim-ssh user add %s --lost",
 			own.Key.Fingerprint(), ch.user)
-		return Welcome(ctx, env, own.Key)
+		if err := Welcome(ctx, env, own.Key); err != nil {
+			return err
+		}
+		if c, err = env.Connect(ctx); err != nil {
+			return err
+		}
+		entry := doc.People[ch.user]
+		return blocklist.BlockLostKeys(ctx, c, ch.user, flags.Yes, slices.Concat(entry.Keys, entry.Passkeys)...)
 	}
 	if waiting := c.Announced(); waiting == nil || !waiting.Next.ListsKey(ch.user, own.Key) {
 		ch.keys = []policyfile.PublicKey{{Key: own.Key}}

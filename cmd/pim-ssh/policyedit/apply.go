@@ -50,7 +50,7 @@ func PublishFile(ctx context.Context, env *cli.Env, path string, data []byte) er
 	}
 
 	defer watchGrants(ctx, c)()
-	newest, filed, err := c.PublishPolicy(ctx, proofs)
+	newest, filed, err := publishAndBlock(ctx, c, proofs, cli.SignFlags{})
 	if errors.Is(err, policy.ErrUnsigned) && strings.HasSuffix(path, partialSuffix) {
 		return cli.Denied("ask the remaining signers to run: pim-ssh policy sign "+path, "%s does not have enough signatures", path)
 	}

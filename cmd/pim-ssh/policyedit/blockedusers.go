@@ -16,7 +16,8 @@ import (
 
 // warnOfUnblocking warns if a revision lets a blocked user back in by giving them a new key. That is intended after a
 // lost laptop, but a mistake if the user has left the company. For each such user, it returns the key that was blocked
-// last. It does nothing if c is nil, which means that no broker can be contacted.
+// last. It also warns about a key that is added while it is blocked. It does nothing if c is nil,
+// which means that no broker can be contacted.
 func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *policy.Document) (undone []broker.BlockedKey) {
 	if c == nil {
 		return nil
@@ -28,6 +29,9 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 	for _, b := range blocked {
 		isBlocked[b.Key] = true
 		newest[b.Of] = b
+		if owner, isListed := after.KeyOrPasskeyOwner(b.Key); isListed && !before.HoldsKeyOrPasskey(owner, b.Key) {
+			c.Term.Warn("warning: this key of %s is blocked (%q); to use it: pim-ssh unblock %s --why \"…\"", owner, b.Why, b.Key.Fingerprint())
+		}
 	}
 	hasWorkingKey := func(entry policy.PersonEntry) bool {
 		return slices.ContainsFunc(slices.Concat(entry.Keys, entry.Passkeys), func(key statement.Key) bool { return !isBlocked[key] })

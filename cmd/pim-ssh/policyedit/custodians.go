@@ -77,7 +77,7 @@ func addCustodians(ctx context.Context, c *cli.Connection, r *Revision, custodia
 		if err := (joined{c, true}).addSignature(ctx, r, custodian.Signer); err != nil {
 			return err
 		}
-		if err := send(ctx, c, *r); err != nil {
+		if err := send(ctx, c, *r, cli.SignFlags{}); err != nil {
 			return err
 		}
 	}

@@ -163,11 +163,11 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *Revision, flags Revi
 	if err := j.addSignature(ctx, r, signer); err != nil {
 		return err
 	}
-	return send(ctx, c, *r)
+	return send(ctx, c, *r, flags.SignFlags)
 }
 
 // send publishes a revision that has all its signatures, and otherwise proposes it to the other stewards.
-func send(ctx context.Context, c *cli.Connection, r Revision) error {
+func send(ctx context.Context, c *cli.Connection, r Revision, flags cli.SignFlags) error {
 	_, complete, err := r.complete()
 	if err != nil {
 		return err
@@ -176,7 +176,7 @@ func send(ctx context.Context, c *cli.Connection, r Revision) error {
 	reportGrants := watchGrants(ctx, c)
 	if complete {
 		if err = checkPinsAreComplete(ctx, c, r.proofs()); err == nil {
-			_, _, err = c.PublishPolicy(ctx, r.proofs())
+			_, _, err = publishAndBlock(ctx, c, r.proofs(), flags)
 		}
 	} else {
 		err = c.Propose(ctx, r.proof)

@@ -41,8 +41,8 @@ func RemovedKeys(before, after *policy.Document) (removed []RemovedKey) {
 	return removed
 }
 
-// WarnOfRemovedKeys warns that keys removed from the policy may still work through authorized_keys, and explains how to
-// block them. c is nil if no broker can be contacted.
+// WarnOfRemovedKeys warns that keys removed from a user who stays may still work through authorized_keys, and explains
+// how to block them. c is nil if no broker can be contacted.
 func WarnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, before, after *policy.Document) {
 	removed := RemovedKeys(before, after)
 	if len(removed) == 0 {
@@ -52,7 +52,9 @@ func WarnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, bef
 	uses, blocked, unknown := readKeyUses(ctx, c)
 	for _, r := range removed {
 		isBlocked := slices.ContainsFunc(blocked, func(b broker.BlockedKey) bool { return b.Key == r.key })
-		if isBlocked {
+		if _, stays := after.People[r.of]; !stays {
+			isBlocked = true // when the revision is published
+		} else if isBlocked {
 			env.Term.Info("key %s of %s is blocked, so enforcing hosts refuse it", r.key.Fingerprint(), r.of)
 		} else if only := after.ListedKeysOnly; only != nil && only.Hosts.Any && !slices.Contains(only.Except, before.People[r.of].Account) {
 			env.Term.Warn("key %s of %s is removed from the policy, but still works for any shared account that "+

@@ -272,7 +272,7 @@ func (r Revision) withEffects(lines []string) []string {
 
 // change shows what the revision changes, and whose access that affects.
 func (r Revision) change() term.Card {
-	affected := []term.Field{r.affected}
+	affected := []term.Field{r.affected, r.leaversField()}
 	if r.summary != nil {
 		return r.summary.With(affected)
 	}

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -39,6 +40,9 @@ func PublishStop(ctx context.Context, c *cli.Connection, a *client.Announced, fl
 	if err != nil && c.Update(ctx) == nil && c.Chain().Until(a.Revision).Ref().Hash == a.Proof.Hash() {
 		return broker.Refusef(broker.Conflict, "undo its changes in a new revision: pim-ssh policy propose",
 			"revision %d took effect before it could be stopped", a.Revision)
+	}
+	for _, l := range blocklist.DroppedBy(r.before, a.Next) {
+		c.Term.Warn(`if that revision blocked %s by mistake, run: pim-ssh unblock %[1]s --why "…"`, l.User)
 	}
 	return err
 }

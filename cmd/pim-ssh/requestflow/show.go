@@ -139,6 +139,9 @@ func Page(ctx context.Context, c *cli.Connection, r client.Request, related Rela
 
 func (d details) card(ctx context.Context, c *cli.Connection) term.Card {
 	card := requestview.CardWithReason(ctx, c, d.Request, d.whyRevoked)
+	if d.whyRevoked != "" && c.Owns(d.Request) {
+		card = card.With([]term.Field{term.NewField("next", RequestCommandLine(d.Request))})
+	}
 	card = d.confirmation.AddTo(card)
 	card = card.With([]term.Field{{Label: "at end", Lines: d.reports.NotesOnEnd().Lines, Tone: term.Waiting}})
 	return card.With(hostview.ActivityFields(c, d.activity))

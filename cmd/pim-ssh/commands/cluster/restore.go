@@ -44,7 +44,7 @@ type restoreFlags struct {
 	backup, identity, why, despite, file string
 	seen, custodians                     []string
 	epoch                                uint64
-	yes                                  bool
+	yes, finish                          bool
 }
 
 func restoreCommand(env *cli.Env) *cobra.Command {
@@ -66,11 +66,23 @@ The restore records this, so hosts and auditors accept the gap.
 
 The backup is compared with the checkpoints saved on this computer and those given with --seen. If
 it contradicts one of them, or lacks one given with --seen, it is refused unless you give a reason
-with --despite.`,
+with --despite.
+
+When the restored brokers are running, --finish repeats the blocks and host removals that this
+computer knows and the backup lacks.`,
 		Example: `  pim-ssh cluster restore pim-ssh-2026-11-23 --identity backup.key --why "INC-77 disks lost"
-  pim-ssh cluster restore /backups/pim-ssh/ --identity backup.key --why INC-77 --out epoch`,
-		Args: cli.OneArg("BACKUP", restoreHint),
+  pim-ssh cluster restore /backups/pim-ssh/ --identity backup.key --why INC-77 --out epoch
+  pim-ssh cluster restore --finish`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if flags.finish {
+				return cli.NoArgs(finishCommand)(cmd, args)
+			}
+			return cli.OneArg("BACKUP", restoreHint)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if flags.finish {
+				return finishRestore(cmd.Context(), env, flags.yes)
+			}
 			flags.backup = args[0]
 			return runRestore(cmd.Context(), env, flags)
 		},
@@ -91,6 +103,7 @@ with --despite.`,
 			"broker's record/checkpoint")
 	set.Uint64Var(&flags.epoch, "epoch", 0,
 		"start the epoch with this `NUMBER` (default: the next one); use it if brokers or hosts report a later epoch")
+	set.BoolVar(&flags.finish, "finish", false, "repeat the blocks and host removals that the restore has lost")
 	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask for confirmation")
 	cli.OutFlag(cmd, env, &flags.file, "write the signed restore to `FILE` (default: restore)")
 	return cmd
@@ -208,6 +221,11 @@ func (r *restoration) sign(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	lost := blocklist.LostByRestore(r.Env, r.auditLog.State, r.auditLog.Last)
+	printLost(r.Env, lost, lostRemovals(r.Env, func(name statement.HostName) statement.Key {
+		host, _ := r.auditLog.State.Host(name)
+		return host.Identity
+	}))
 	if err := r.confirm(ctx, body, custodians); err != nil {
 		return err
 	}
@@ -226,7 +244,7 @@ func (r *restoration) sign(ctx context.Context) error {
 	if err := r.write(proof, head); err != nil {
 		return err
 	}
-	return errors.Join(noteEpoch(r.Env, epoch), r.print(body))
+	return errors.Join(noteEpoch(r.Env, epoch), r.print(body, lost))
 }
 
 // allReadRestoreFields reports whether the brokers, and all hosts in the backup, can parse the fields that release
@@ -351,12 +369,11 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 	})
 }
 
-func (r *restoration) print(body statement.Restore) error {
-	blocks := blocklist.LostByRestore(r.Env, r.auditLog.State, r.auditLog.Last)
+func (r *restoration) print(body statement.Restore, lost blocklist.Blocks) error {
 	if r.JSON() {
 		return r.Term.JSON(restoreJSON{File: r.flags.file, Epoch: body.Epoch, Events: body.Size, Root: body.Root,
 			Policy:  body.Policy.Revision,
-			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.auditLog.Last, Archived: r.backup.From.Size(), Blocks: blocks})
+			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.auditLog.Last, Archived: r.backup.From.Size(), Blocks: lost.Commands()})
 	}
 
 	name := filepath.Base(r.flags.file)
@@ -371,20 +388,11 @@ func (r *restoration) print(body statement.Restore) error {
 			"has the old hash tiles")
 	}
 
-	r.Term.Info("then repeat the changes that were made after %s:", r.Time(r.auditLog.Last))
-	for _, command := range blocks {
-		r.Term.Warn("  the backup lacks this block: %s", command)
-	}
-	r.Term.Warn("  ask who else was blocked: this computer knows only what was blocked when you last ran pim-ssh block")
+	r.Term.Info("then, here and on the other operators' computers, run: %s", finishCommand)
+	r.Term.Info("repeat the other changes that were made after %s:", r.Time(r.auditLog.Last))
+	r.Term.Warn("  ask who else was blocked: a computer knows only what was blocked when it last ran pim-ssh block")
 	if len(r.Policy().Issuers) > 0 && r.auditLog.State.Rules() < feature.RestoreEndsSSO {
 		r.Term.Warn("  SSO sessions from before the restore, also of blocked users, work until you run: pim-ssh cluster rules 8")
-	}
-
-	removed := r.RemovedHosts()
-	for _, name := range lists.SortedKeys(removed) {
-		if host, isBack := r.auditLog.State.Host(name); isBack && host.Identity == removed[name].Identity {
-			r.Term.Warn("  the backup lacks this removal: pim-ssh host remove %s --why %s", name, cli.ShellWord(removed[name].Why))
-		}
 	}
 
 	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")

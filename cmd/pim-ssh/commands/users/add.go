@@ -69,7 +69,7 @@ func addCommand(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&o.SecurityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")
 	flags.BoolVar(&o.NewCode, "new-code", false, "cancel the earlier join code and print a new one")
 	flags.BoolVar(&o.NewCode, "new-computer", false, "invite an existing user again, to add the key of another computer")
-	flags.BoolVar(&o.Lost, "lost", false, "replace all of the user's keys and passkeys with the key of a new computer")
+	flags.BoolVar(&o.Lost, "lost", false, "block the user's keys and passkeys, and replace them with a new computer's key")
 	flags.BoolVar(&o.NoWait, "no-wait", false, "print the join code and exit; run the command again to continue")
 	o.Edit.Add(add)
 	return add

@@ -26,7 +26,6 @@ type personChange struct {
 	subjects            []string
 	propose             bool
 	isRemoval, block    bool
-	why                 string
 
 	path     string
 	original policyedit.Source // the file before an edit that is not proposed
@@ -34,6 +33,7 @@ type personChange struct {
 	before   policy.Document
 	after    policy.Document
 	editor   *policyfile.Editor
+	unpruned []statement.RoleName // roles that policy prune must leave as they are
 }
 
 // PersonCommand is pim-ssh policy person, which pim-ssh user has replaced in the help.
@@ -122,15 +122,10 @@ func (c *personChange) publish(ctx context.Context, env *cli.Env, edit func() er
 	if err != nil {
 		return err
 	}
-	if c.block {
-		err = c.blockAndRemove(ctx, to)
-	} else {
-		err = c.proposeChange(ctx, to, edit)
+	if c.removesUser() {
+		return c.removeAndBlock(ctx, to)
 	}
-	if err == nil && c.removesUser() && (c.block || !c.before.Blocker(c.person)) { // a blocker has no account on any host
-		c.printWhatStaysOpen(ctx, to)
-	}
-	return err
+	return c.proposeChange(ctx, to, edit)
 }
 
 // proposeChange signs the change and sends it to the brokers.

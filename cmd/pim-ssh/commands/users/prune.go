@@ -33,7 +33,11 @@ func PruneCommand(env *cli.Env) *cobra.Command {
 				apply = change.publish
 			}
 			err := apply(ctx, env, func() error { return change.prune(ctx, c) })
-			if errors.Is(err, errNothingToPrune) {
+			switch isUnchanged := errors.Is(err, errNothingToPrune); {
+			case len(change.unpruned) > 0 && (err == nil || isUnchanged):
+				return cli.Invalid("remove the role, or name other users: pim-ssh policy edit",
+					"%s was not pruned, because no eligible user would be left", cli.List(change.unpruned))
+			case isUnchanged:
 				env.Term.Info("no review removes any user from %s", change.path)
 				return nil
 			}
@@ -67,7 +71,7 @@ func (c *personChange) prune(ctx context.Context, to *cli.Connection) error {
 
 		othersStay := slices.ContainsFunc(c.before.Roles[role].AskerNames(), func(n policy.Name) bool { return c.before.IssuerOf(n) != "" })
 		if len(people) > 0 && len(people) == len(c.before.EligiblePeople(role, 0)) && !othersStay {
-			to.Term.Warn("no eligible user would be left for %s, so it was not changed: remove the role in an editor", role)
+			c.unpruned = lists.AppendNew(c.unpruned, role)
 		} else if len(people) > 0 {
 			for _, group := range c.editor.RemoveEligibility(&c.before, role, people) {
 				to.Term.Warn("warning: %s now lists the remaining members instead of the group %s: users who join "+
