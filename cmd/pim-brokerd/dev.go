@@ -191,9 +191,6 @@ func (d *deployment) firstPolicy() (statement.Proof, error) {
 		filled = strings.Replace(filled, "count: 2", "count: 1", 1) // so that bob alone can grant root
 		filled += "\n# Shown at the top of every web page.\nname: Trial with simulated hosts\n"
 	}
-	if err := os.WriteFile(d.path("policy.yaml"), []byte(filled), 0o600); err != nil {
-		return statement.Proof{}, err
-	}
 
 	doc, err := policyfile.Read("dev.yaml", []byte(filled))
 	if err != nil {
@@ -203,7 +200,12 @@ func (d *deployment) firstPolicy() (statement.Proof, error) {
 	if err != nil {
 		return statement.Proof{}, err
 	}
-	return statement.SignPayload(statement.KindPolicy, payload, d.dave)
+	proof, err := statement.SignPayload(statement.KindPolicy, payload, d.dave)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	source := policyfile.SetOrigin([]byte(filled), statement.PolicyRef{Revision: 1, Hash: proof.Hash()}, statement.PolicyRef{})
+	return proof, os.WriteFile(d.path("policy.yaml"), source, 0o600)
 }
 
 // start starts the simulated hosts once the broker is ready. It then prints the guided tour or, without a tour, the

@@ -36,12 +36,19 @@ func ShortDifference(old, new *policy.Document) (lines, summary []string) {
 	return c.lines, summary
 }
 
+// DifferenceWithoutLosses is Difference without the lines in which somebody only loses access: removed users, keys,
+// memberships and rights.
+func DifferenceWithoutLosses(old, new *policy.Document) []string {
+	return compare(old, new, withoutLosses).lines
+}
+
 // layout says how a difference will be shown.
 type layout int
 
 const (
 	inFull layout = iota
 	shortened
+	withoutLosses
 	ranked // like inFull, but with the most dangerous change first
 )
 
@@ -53,7 +60,8 @@ func compare(old, new *policy.Document, how layout) *changes {
 		new = &policy.Document{}
 	}
 
-	c := &changes{old: old, new: new, short: how == shortened, roles: map[string][]statement.RoleName{}, memberCache: map[memberKey][]string{},
+	c := &changes{old: old, new: new, short: how == shortened, omitsLosses: how == withoutLosses,
+		roles: map[string][]statement.RoleName{}, memberCache: map[memberKey][]string{},
 		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder)}
 	if how == ranked {
 		c.dangers = map[string]danger{}
@@ -135,8 +143,9 @@ type changes struct {
 	memberCache  map[memberKey][]string
 	changedCache map[[2]string][2][]string
 
-	short bool
-	roles map[string][]statement.RoleName // changed roles, keyed by "adds", "removes" or "affects"
+	short       bool
+	omitsLosses bool
+	roles       map[string][]statement.RoleName // changed roles, keyed by "adds", "removes" or "affects"
 	// How many lines are about roles or the expiry date; the summary counts only the other lines.
 	summarised int
 
@@ -148,6 +157,13 @@ func (c *changes) add(format string, args ...any) {
 	c.lines = append(c.lines, fmt.Sprintf(format, args...))
 }
 
+// addLoss adds a line in which somebody loses access, and nobody gains any.
+func (c *changes) addLoss(format string, args ...any) {
+	if !c.omitsLosses {
+		c.add(format, args...)
+	}
+}
+
 func (c *changes) people() {
 	for _, person := range lists.KeysOfBoth(c.old.People, c.new.People) {
 		before, known := c.old.People[person]
@@ -157,13 +173,13 @@ func (c *changes) people() {
 		case !known && after.Account == "":
 			c.add("%s is new, without an account", person)
 		case !stays && before.Account == "":
-			c.add("%s is removed", person)
+			c.addLoss("%s is removed", person)
 		case stays && before.Account != "" && after.Account == "":
 			c.add("%s no longer has the account %s", person, before.Account)
 		case !known:
 			c.add("%s is new, with the account %s%s", person, after.Account, loginNote(after.Account))
 		case !stays:
-			c.add("%s is removed, with the account %s", person, before.Account)
+			c.addLoss("%s is removed, with the account %s", person, before.Account)
 		case before.Account != after.Account:
 			c.add("%s has the account %s%s%s", person, after.Account, loginNote(after.Account), was(string(before.Account)))
 		}
@@ -173,7 +189,7 @@ func (c *changes) people() {
 			c.add("%s signs with the key %s", person, describeKey(key))
 		}
 		for _, key := range removed {
-			c.add("%s no longer signs with the key %s", person, describeKey(key))
+			c.addLoss("%s no longer signs with the key %s", person, describeKey(key))
 		}
 		c.passkeys(person)
 		c.subjects(person)
@@ -190,7 +206,7 @@ func (c *changes) group(group policy.GroupName) {
 		c.add("group %s is new", group)
 	}
 	if !stays {
-		c.add("group %s is removed", group)
+		c.addLoss("group %s is removed", group)
 	}
 
 	removed, added := removedAndAdded(before, after)
@@ -198,7 +214,7 @@ func (c *changes) group(group policy.GroupName) {
 		c.add("%s joins group %s", person, group)
 	}
 	for _, person := range removed {
-		c.add("%s leaves group %s", person, group)
+		c.addLoss("%s leaves group %s", person, group)
 	}
 }
 
@@ -208,7 +224,7 @@ func (c *changes) office(office string, before, after []statement.Person) {
 		c.add("%s becomes %s", person, office)
 	}
 	for _, person := range removed {
-		c.add("%s is no longer %s", person, office)
+		c.addLoss("%s is no longer %s", person, office)
 	}
 }
 

@@ -25,7 +25,7 @@ func (c *changes) eligibility(role statement.RoleName) {
 		c.addRight(person, " can now approve "+string(role))
 	}
 	for _, person := range removed {
-		c.add("%s can no longer approve %s", person, role)
+		c.addLoss("%s can no longer approve %s", person, role)
 	}
 }
 
@@ -69,7 +69,7 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 			if groups := c.new.PossibleGroups(statement.Person(person), after.names); len(groups) > 0 {
 				bound += ", except as a member of " + text.Join(groups, " or ")
 			}
-			if len(added) == 0 {
+			if len(added) == 0 && !c.omitsLosses {
 				lost = append(lost, fmt.Sprintf("%s %s %s%s", person, no, role, bound))
 			}
 		}

@@ -40,7 +40,7 @@ func (c *changes) issuers() {
 		c.addMarked(true, "every member of %s becomes an auditor", group)
 	}
 	for _, group := range removed {
-		c.add("members of %s are no longer auditors", group)
+		c.addLoss("members of %s are no longer auditors", group)
 	}
 }
 
@@ -166,7 +166,7 @@ func (c *changes) machine(name statement.Person) {
 	before, known := c.old.Machines[name]
 	after, stays := c.new.Machines[name]
 	if !stays {
-		c.add("workload identity %s is removed", name)
+		c.addLoss("workload identity %s is removed", name)
 		return
 	}
 	if !known {

@@ -103,7 +103,7 @@ func (c roleChange) sudo() {
 			c.addAccess(policy.Role{Sudo: []policy.SudoRule{rule}}, "%s now runs as %s: %s", c.name, account, command)
 		}
 		for _, command := range removed {
-			c.add("%s no longer runs as %s: %s", c.name, account, command)
+			c.addLoss("%s no longer runs as %s: %s", c.name, account, command)
 		}
 	}
 }
@@ -130,10 +130,10 @@ func sudoCaller(role policy.Role) string {
 	return "the account " + string(role.SudoFrom)
 }
 
-// eligible reports a change to the role's list of eligible users and groups. It reports nothing for a new role, because
-// changes.eligibility already names everyone who can now request it.
+// eligible reports a change to the role's list of eligible users and groups. It reports nothing for a new role, or if
+// losses are left out, because changes.eligibility already names everyone who can now request it.
 func (c roleChange) eligible() {
-	if !c.isNew {
+	if !c.isNew && !c.omitsLosses {
 		c.value("can be requested by %s", "cannot be requested by anyone", describeEligible)
 	}
 }
@@ -145,7 +145,7 @@ func (c roleChange) unixGroups() {
 			when(policy.RootEquivalent(group) != "", ", which is equivalent to root"))
 	}
 	for _, group := range removed {
-		c.add("%s no longer adds the user to the group %s", c.name, group)
+		c.addLoss("%s no longer adds the user to the group %s", c.name, group)
 	}
 }
 

@@ -104,7 +104,7 @@ func (c *changes) passkeys(person statement.Person) {
 		c.add("%s approves, denies and revokes with the passkey %s", person, key.Fingerprint())
 	}
 	for _, key := range removed {
-		c.add("%s no longer signs with the passkey %s", person, key.Fingerprint())
+		c.addLoss("%s no longer signs with the passkey %s", person, key.Fingerprint())
 	}
 }
 

@@ -24,6 +24,8 @@ type File struct {
 	Joined       Errors            // warnings where YAML read two intended values as one, such as two sudo commands
 	UnclearHours Errors            // ranges such as 9:00-5:00, which may not be signed; see CheckHours
 
+	Origins []statement.PolicyRef // unverified: the revisions that its comment names; see File.Origin
+
 	HasLifetime   bool // the file has an "expires" key
 	HasHostLabels bool // the file has a "host_labels" key, even if the list is empty; see File.Next
 }
@@ -61,6 +63,7 @@ func parse(name string, text []byte) (File, ast.Node, error) {
 		return File{}, nil, err
 	}
 
+	file.Origins = readOrigins(text)
 	file.Notes = r.notes
 	file.UnclearHours = r.unclearHours
 	file.Joined = r.JoinedValues()

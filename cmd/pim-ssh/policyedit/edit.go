@@ -3,7 +3,6 @@ package policyedit
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"slices"
@@ -33,8 +32,7 @@ func ProposeEdit(ctx context.Context, c *cli.Connection, flags cli.EditFlags, ch
 // asks before signing, and writes the file only once the brokers have the revision. If the brokers already have the
 // change, nothing is signed. Edit prints only to stderr.
 //
-// If the file is outdated, Edit also brings it up to date. If its owner changed it back to an older revision, that stays
-// in the file and is not published. A file with any other difference from the current policy is refused.
+// If the file is outdated, Edit also brings it up to date. A file with unpublished changes of its own is refused.
 func Edit(ctx context.Context, c *cli.Connection, flags cli.EditFlags, change Change) (Outcome, error) {
 	lock, err := takeTurn(ctx, c, flags)
 	if err != nil {
@@ -63,7 +61,7 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags cli.EditFlags, cha
 	if err != nil {
 		return Outcome{}, err
 	}
-	// Say this before signing, because the user may have gone back to the older content on another computer.
+	// Say this before signing, because a file that names no origin may have been changed back on purpose.
 	if len(p.missed) > 0 {
 		c.Term.Warn("%s is an older revision, so it also gets these published changes: %s", p.before.Path,
 			summary.Some(p.missed, "; "))
@@ -76,11 +74,7 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags cli.EditFlags, cha
 
 	isNew := p.sent.doc == nil
 	if isNew {
-		file := p.after.File
-		if !file.HasLifetime {
-			file.Lifetime = DefaultValidity(ctx, c)
-		}
-		if p.sent, err = Submit(ctx, c, p.chain, file, RevisionFlags{SignFlags: flags.SignFlags, IsEdit: true, ChoseTerm: p.changesTerm()}); err != nil {
+		if p.sent, err = Submit(ctx, c, p.chain, p.after.File, RevisionFlags{SignFlags: flags.SignFlags, IsEdit: true, ChoseTerm: p.changesTerm()}); err != nil {
 			return Outcome{}, err
 		}
 	}
@@ -116,9 +110,6 @@ func SourceToEdit(c *cli.Connection, flags cli.EditFlags) (Source, error) {
 		return exported(c.Chain())
 	}
 	s, err := ReadSource(SourcePath(c.Env, flags.Path))
-	if err == nil {
-		s.LoadLastMatch(c.Env, c.Chain())
-	}
 	if !flags.FileIsOptional || flags.Path != "" {
 		return s, err
 	}
@@ -143,7 +134,6 @@ type plannedEdit struct {
 	chain       policy.Chain // the policy history that the edit is based on
 	before      Source       // the file as it was read
 	base, after Source       // the text that the change applies to, and the result, which is signed
-	kept        Source       // if the file has gone back, the text to write instead of after
 	missed      []string     // the published changes that base has and before lacks
 	sent        Revision     // the revision at the brokers that contains this change; zero if they have none yet
 }
@@ -173,12 +163,6 @@ func planEdit(ctx context.Context, c *cli.Connection, flags cli.EditFlags, chang
 	case p.before.IsInForce(chain), err == nil && edited.differsOnlyBy(change, chain):
 	case !p.catchUp():
 		return p, notInForce(c, p.before, waiting)
-	case p.before.wentBack:
-		p.missed = nil
-		p.kept = edited
-		if err != nil { // for example, the change is about a user whom the file no longer lists
-			p.kept = p.before
-		}
 	}
 	p.catchUpTerm(ctx, c)
 	if p.after, err = p.base.With(change); err != nil {
@@ -213,8 +197,8 @@ func (p *plannedEdit) catchUp() bool {
 
 // catchUpTerm updates "expires" in p.base, if a revision that the file has missed chose another term.
 func (p *plannedEdit) catchUpTerm(ctx context.Context, c *cli.Connection) {
-	matched := p.before.matched.Revision
-	isBehind := len(p.missed) > 0 || (matched > 0 && matched < p.chain.Ref().Revision)
+	origin := p.before.Origin(p.chain).Revision
+	isBehind := len(p.missed) > 0 || (origin > 0 && origin < p.chain.Ref().Revision)
 	if !isBehind || !p.base.HasLifetime {
 		return
 	}
@@ -248,17 +232,7 @@ func (s Source) differsOnlyBy(change Change, chain policy.Chain) bool {
 // write updates the file after the brokers have received the revision.
 func (p plannedEdit) write(c *cli.Connection) error {
 	path := p.before.Path
-	text := p.after.Text
-	record := LastMatch{Policy: p.sent.Ref()}
-	if p.kept.Text != nil {
-		text = p.kept.Text
-		if changes := p.kept.changesTo(p.chain, *p.sent.doc); len(changes) > 0 {
-			record = LastMatch{p.before.matched, sha256.Sum256(text)}
-			c.Term.Warn("warning: these changes in %s are NOT published: %s\n  to publish them: pim-ssh policy propose %s",
-				path, summary.Some(changes, "; "), cli.ShellWord(path))
-		}
-	}
-
+	text := p.after.textAs(c.Chain(), p.sent, p.chain.Ref())
 	if !bytes.Equal(text, p.before.Text) {
 		if err := p.before.Replace(text); err != nil {
 			return cli.Invalid("run this command again; it will only update the file", "the brokers have revision %d, but %s "+
@@ -266,7 +240,6 @@ func (p plannedEdit) write(c *cli.Connection) error {
 		}
 		c.Term.Info("updated %s", path)
 	}
-	record.Save(c.Env, path)
 	return nil
 }
 

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/filecheck"
 	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -73,55 +73,51 @@ func planByHand(ctx context.Context, c *cli.Connection, flags cli.EditFlags) (p 
 	}
 	p.chain = c.Chain()
 	p.base = p.before
-	if p.before.wentBack || (!p.before.IsInForce(p.chain) && !p.catchUp()) {
+	if !p.before.IsInForce(p.chain) && !p.catchUp() {
 		c.Term.Warn("warning: %s already differs from the policy in force: %s", p.before.Path,
 			summary.Some(p.before.changesTo(p.chain, *p.chain.Current()), "; "))
 	}
 	p.catchUpTerm(ctx, c)
+	if p.base.IsInForce(p.chain) {
+		p.base.Text = policyfile.SetOrigin(p.base.Text, p.chain.Ref(), statement.PolicyRef{})
+	}
 	return p, nil
 }
 
 // publishEdited proposes the edited policy, unless only comments have changed, and saves the text. If the steward has
 // no policy.yaml, it creates one to keep their comments.
 func (p plannedEdit) publishEdited(ctx context.Context, c *cli.Connection, flags cli.EditFlags) (err error) {
-	record := LastMatch{Policy: p.chain.Ref()}
+	r := currentRevision(p.chain)
 	if p.after.IsInForce(p.chain) && !p.changesTerm() {
 		c.Term.Info("the policy is unchanged")
 	} else {
 		if err := c.Update(ctx); err == nil && c.Chain().Ref() != p.chain.Ref() {
 			return lostRace(c, p.chain, true)
 		}
-		file := p.after.File
-		if !file.HasLifetime {
-			file.Lifetime = DefaultValidity(ctx, c)
-		}
-		r, err := Submit(ctx, c, p.chain, file,
-			RevisionFlags{SignFlags: flags.SignFlags, IsEdit: p.base.IsInForce(p.chain), ChoseTerm: p.changesTerm()})
+		// The text is a mere edit only if it still names the current revision. The user may have pasted in an old file.
+		isEdit := p.after.Origin(p.chain) == p.chain.Ref()
+		r, err = Submit(ctx, c, p.chain, p.after.File, RevisionFlags{SignFlags: flags.SignFlags, IsEdit: isEdit, ChoseTerm: p.changesTerm()})
 		if err != nil {
 			return err
 		}
 		if err := PrintProposed(c, r); err != nil {
 			return err
 		}
-		record.Policy = r.Ref()
 	}
 
-	path := p.before.Path
+	text := p.after.textAs(c.Chain(), r, p.after.Origin(p.chain))
 	switch {
-	case bytes.Equal(p.after.Text, p.before.Text):
+	case bytes.Equal(text, p.before.Text), p.before.isExported && bytes.Equal(text, p.base.Text):
+		return nil
 	case !p.before.isExported:
-		err = p.before.Replace(p.after.Text)
-	default:
-		if path, err = DefaultPath(c.Env); err != nil {
-			return err
-		}
-		c.Term.Info("saving your text, with its comments, in %s", path)
-		err = cli.WriteFile(path, p.after.Text, 0o644)
+		return p.before.Replace(text)
 	}
-	if err == nil && !filecheck.IsMissing(path) {
-		record.Save(c.Env, path)
+	path, err := DefaultPath(c.Env)
+	if err != nil {
+		return err
 	}
-	return err
+	c.Term.Info("saving your text, with its comments, in %s", path)
+	return cli.WriteFile(path, text, 0o644)
 }
 
 // editUntilValid runs the editor, and offers to reopen it at the first error until the file is valid.

@@ -34,10 +34,8 @@ func ProposeLabels(ctx context.Context, c *cli.Connection, flags cli.EditFlags, 
 	if err != nil && isNamed {
 		return err
 	}
-	s.LoadLastMatch(c.Env, base)
 	editsFile := s.HasHostLabels && (isNamed || s.canCatchUp(base))
 	if !editsFile {
-		file.Lifetime = DefaultValidity(ctx, c)
 		return Propose(ctx, c, base, file, RevisionFlags{SignFlags: flags.SignFlags, IsEdit: true})
 	}
 

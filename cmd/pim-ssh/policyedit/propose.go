@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -17,29 +19,81 @@ import (
 // signAFile is the hint to show when the brokers do not support proposed revisions.
 const signAFile = "sign a file instead: pim-ssh policy sign policy.yaml, and pass the result to the next steward"
 
-// SubmitIfAt is submit for a job that made the file from the expected revision. It keeps that revision's term, unless
-// the file sets one. If the file changes nothing, it returns that revision, until half of its term has passed.
-func SubmitIfAt(ctx context.Context, c *cli.Connection, expected uint64, file policyfile.File, flags RevisionFlags) (Revision, error) {
-	chain := c.Chain()
-	if now := chain.Ref().Revision; now != expected {
-		return Revision{}, broker.Refusef(broker.Conflict, "start again from: pim-ssh policy show",
-			"the policy in force is revision %d, not %d, so nothing was signed", now, expected)
+// ProposeFile implements pim-ssh policy propose. It signs exactly what a policy.yaml says, or publishes a signed policy
+// file.
+func ProposeFile(ctx context.Context, env *cli.Env, path string, flags RevisionFlags) error {
+	// Take the lock before reading the file, and hold it until the current policy has been fetched. Otherwise another
+	// command could publish an edit between those two steps, and the text that we read would lack that edit.
+	lock, err := env.LockFile(ctx, path)
+	if err != nil {
+		return err
 	}
-	if err := CheckSteward(c); err != nil {
-		return Revision{}, err
-	}
+	defer lock.Close()
 
-	term, differs := otherTerm(ctx, c, file.Lifetime)
-	// Do not renew while a signed revision waits for its delay, because that would discard it.
-	isDue := chain.Current().Expires.Sub(c.Clock()) < cmp.Or(term, file.Lifetime)/2 && c.WaitingRevision() == nil
-	if isDue || (differs && file.HasLifetime) || flags.pinHosts || flags.upgrade || !(Source{File: file}).IsInForce(chain) {
-		if !file.HasLifetime {
-			file.Lifetime = DefaultValidity(ctx, c)
-		}
-		return Submit(ctx, c, chain, file, flags)
+	data, err := bounded.ReadSigned(path)
+	if err != nil {
+		return cli.Invalid(exportHint(path), "%v", err)
 	}
-	c.Term.Info("the policy is unchanged, so nothing was signed")
-	return currentRevision(chain), nil
+	if isChainFile(data) {
+		if flags.ifRevision != nil {
+			return alreadySigned(path)
+		}
+		return PublishFile(ctx, env, path, data)
+	}
+	s, err := parseSource(path, data)
+	if err != nil {
+		return err
+	}
+	PrintNotes(env, s.Notes)
+
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	_ = lock.Close() // do not block other commands during the confirmation prompt
+
+	chain := c.Chain()
+	if err := cmp.Or(flags.checkRevision(chain), CheckSteward(c)); err != nil {
+		return err
+	}
+	r := currentRevision(chain)
+	if flags.ifRevision != nil && !flags.pinHosts && !flags.upgrade && s.needsNoRevision(ctx, c) {
+		c.Term.Info("the policy is unchanged, so nothing was signed")
+	} else if r, err = Submit(ctx, c, chain, s.File, flags); err != nil {
+		return err
+	}
+	s.saveOrigin(env, c.Chain(), r)
+	return PrintProposed(c, r)
+}
+
+// needsNoRevision reports whether the file is the policy in force, with the same term, of which at least half is left.
+func (s Source) needsNoRevision(ctx context.Context, c *cli.Connection) bool {
+	term, differs := otherTerm(ctx, c, s.Lifetime)
+	// Do not renew while a signed revision waits for its delay, because that would discard it.
+	isDue := c.Policy().Expires.Sub(c.Clock()) < cmp.Or(term, s.Lifetime)/2 && c.WaitingRevision() == nil
+	return !isDue && !(differs && s.HasLifetime) && s.IsInForce(c.Chain())
+}
+
+// AddIfRevision adds --if-revision to a command that signs a whole policy.yaml.
+func (f *RevisionFlags) AddIfRevision(cmd *cobra.Command) {
+	cmd.Flags().Func("if-revision", "exit with 7 unless revision `N` is the newest; the file may then undo earlier changes",
+		func(value string) error {
+			number, err := strconv.ParseUint(value, 10, 64)
+			f.ifRevision = &number
+			return err
+		})
+}
+
+func (f *RevisionFlags) checkRevision(chain policy.Chain) error {
+	if now := chain.Ref().Revision; f.ifRevision != nil && now != *f.ifRevision {
+		return broker.Refusef(broker.Conflict, "start again from: pim-ssh policy show",
+			"the policy in force is revision %d, not %d, so nothing was signed", now, *f.ifRevision)
+	}
+	return nil
+}
+
+func alreadySigned(path string) error {
+	return cli.Usage("leave out --if-revision", "%s is signed, so it already names the revision that it follows", path)
 }
 
 func currentRevision(chain policy.Chain) Revision {

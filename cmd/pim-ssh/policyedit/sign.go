@@ -37,6 +37,7 @@ type RevisionFlags struct {
 	cli.SignFlags
 	File, Out, Chain, Person, Custodian string
 	First, pinHosts, upgrade            bool
+	ifRevision                          *uint64 // the revision that must be in force; nil without --if-revision
 
 	// IsEdit is true if the revision was made by applying one change to the current policy. It is false if the user
 	// supplied a whole policy.yaml, which may be outdated and so undo other stewards' changes.
@@ -66,7 +67,10 @@ func SignFile(ctx context.Context, env *cli.Env, flags RevisionFlags) error {
 	if err != nil {
 		return err
 	}
-	if IsChainFile(data) {
+	if isChainFile(data) {
+		if flags.ifRevision != nil {
+			return alreadySigned(flags.File)
+		}
 		return cosign(ctx, env, flags, data)
 	}
 
@@ -74,32 +78,45 @@ func SignFile(ctx context.Context, env *cli.Env, flags RevisionFlags) error {
 	if err != nil {
 		return err
 	}
-	file, err := ReadFile(env, flags.File)
+	s, err := parseSource(flags.File, data)
 	if err != nil {
 		return err
 	}
-	r, err := j.draft(ctx, env, chain, file, flags)
+	PrintNotes(env, s.Notes)
+	if err := flags.checkRevision(chain); err != nil {
+		return err
+	}
+	r, err := j.draft(ctx, env, chain, s.File, flags)
 	if err != nil {
 		return err
 	}
 
-	// Skip the confirmation if stdin is not a terminal, so that existing scripts that do not pass --yes keep working.
+	// Skip the confirmation if nobody can answer, so that scripts need no --yes. If the file undoes published changes,
+	// draft has refused those scripts.
 	if !flags.Yes && term.IsTerminal(os.Stdin) {
-		if err := r.confirm(ctx, env, flags.Custodian != "", flags.Yes, "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
+		err := r.confirm(ctx, env, flags.Custodian != "", flags.Yes, "sign this revision?")
+		if err != nil && (!errors.Is(err, term.ErrNoInput) || len(r.undone.Lines) > 0) {
 			return err
 		}
 	}
-	return j.signToFile(ctx, env, flags, r)
+	if err := j.signToFile(ctx, env, flags, r); err != nil {
+		return err
+	}
+	s.saveOrigin(env, chain, r)
+	return nil
 }
 
-// IsChainFile reports whether data looks like a signed policy file, rather than a policy.yaml. It verifies nothing.
-func IsChainFile(data []byte) bool {
+// isChainFile reports whether data looks like a signed policy file, rather than a policy.yaml. It verifies nothing.
+func isChainFile(data []byte) bool {
 	return bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte(`{"payload"`))
 }
 
 // draft builds the next revision from a policy file, without signing it. It checks the revision, and prints warnings to
 // the steward who is about to sign it first.
 func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags RevisionFlags) (Revision, error) {
+	if !file.HasLifetime && j.online {
+		file.Lifetime = defaultValidity(ctx, j.c)
+	}
 	next := file.Next(chain, env.Clock().Add(file.Lifetime))
 	if err := cmp.Or(checkNotOfOtherProfile(env, chain, &next), file.CheckHours(chain.Current())); err != nil {
 		return Revision{}, err
@@ -123,11 +140,14 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 	if _, err := j.inspect(ctx, env, &r, flags); err != nil {
 		return Revision{}, err
 	}
+	if r.undone, err = j.checkUndoing(ctx, env, chain, file, flags); err != nil {
+		return Revision{}, err
+	}
 
 	if unpinned != "" {
 		env.Term.Warn("%s\n  to pin them, in this revision or a later one: pim-ssh policy propose --pin-hosts", unpinned)
 	}
-	j.warnOfChangedTerm(ctx, env, r, file.Lifetime, flags.ChoseTerm)
+	j.warnOfChangedTerm(ctx, env, r, file.Lifetime, flags.ChoseTerm || !file.HasLifetime)
 	PrintRemarks(env.Term.Warn, "warning", file.Joined)
 	return r, nil
 }
@@ -155,9 +175,6 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *Revision, flags Re
 		return false, err
 	}
 
-	if !flags.IsEdit {
-		warnOfUndoing(env, r.before, r.doc)
-	}
 	j.warnOfChanges(ctx, env, *r)
 	j.warnOfUnseenRevision(ctx, *r)
 	return j.warnOfSecondSignature(*r)
@@ -213,6 +230,7 @@ type Revision struct {
 
 	labelEffects hostview.LabelEffects // how the revision's label changes affect hosts and access
 	affected     term.Field            // the grants and requests that the revision ends or changes
+	undone       term.Field            // the published changes that it undoes, which its author may not have seen
 	// The summary is set if the full list of changes has already been printed. The confirmation prompt then shows this
 	// short version instead.
 	summary     *term.Card
@@ -342,7 +360,11 @@ func (r *Revision) confirm(ctx context.Context, env *cli.Env, asCustodian, yes b
 	card := r.change().With(signerFields(have.Stewards, have.Custodians)).With([]term.Field{
 		{Label: "applies", Lines: r.timing(asCustodian)},
 		{Label: "warnings", Lines: NewWarnings(r.before.Current(), r.doc, env.Clock())},
+		r.undone,
 	})
+	if len(r.undone.Lines) > 0 {
+		question = "undo these published changes, and " + question
+	}
 	err = env.Agree(ctx, card, yes, question, ErrNotSigned)
 	r.isConfirmed = err == nil
 	return err

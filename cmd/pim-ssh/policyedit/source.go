@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 
 	"pim-ssh/broker/bounded"
@@ -48,22 +49,19 @@ type Source struct {
 	policyfile.File
 
 	isExported bool // the text was generated from the current policy, and path is only a name for messages
-
-	matched  statement.PolicyRef // the revision that the file last matched, if known
-	wentBack bool                // the file was changed back to a revision before that, so it is edited and not outdated
 }
 
 // ReadSource reads and parses a policy.yaml.
 func ReadSource(path string) (Source, error) {
 	text, err := bounded.ReadFile(path)
 	if err != nil {
-		return Source{}, cli.Invalid(ExportHint(path), "%v", err)
+		return Source{}, cli.Invalid(exportHint(path), "%v", err)
 	}
 	return parseSource(path, text)
 }
 
-// ExportHint returns the hint for a policy.yaml that cannot be read.
-func ExportHint(path string) string {
+// exportHint returns the hint for a policy.yaml that cannot be read.
+func exportHint(path string) string {
 	return "pim-ssh policy edit, which needs no file; to export one without comments: pim-ssh policy show --out " + cli.ShellWord(path)
 }
 
@@ -92,6 +90,40 @@ func (s Source) Replace(text []byte) error {
 	return cli.RewriteFile(s.Path, text)
 }
 
+// textAs returns the file's text with r as its origin. Until the chain has r, the fallback remains its origin.
+func (s Source) textAs(chain policy.Chain, r Revision, fallback statement.PolicyRef) []byte {
+	if chain.Place(r.Ref()) == policy.Known {
+		fallback = statement.PolicyRef{}
+	}
+	return policyfile.SetOrigin(s.Text, r.Ref(), fallback)
+}
+
+// saveOrigin records in the file that it has been signed as r. A failure is only a warning, because the file's next
+// change then merely needs confirming.
+func (s Source) saveOrigin(env *cli.Env, chain policy.Chain, r Revision) {
+	text := s.textAs(chain, r, s.Origin(chain))
+	if info, err := os.Stat(s.Path); err != nil || !info.Mode().IsRegular() || bytes.Equal(text, s.Text) {
+		return
+	}
+	if err := s.Replace(text); err != nil {
+		env.Term.Warn("cannot note in %s that it is revision %d: %v", s.Path, r.doc.Revision, err)
+	}
+}
+
+// olderRevision returns the newest revision before the current one that is equivalent to the file, or 0. A revision
+// before the file's origin does not count, because going back to that is a change of the file's own.
+func (s Source) olderRevision(chain policy.Chain) uint64 {
+	const searched = 50 // each comparison reads the whole policy
+	current := chain.Ref().Revision
+	origin := s.Origin(chain).Revision
+	for number := current - 1; number >= max(origin, 1) && (origin > 0 || number+searched >= current); number-- {
+		if s.IsInForce(chain.Until(number)) {
+			return number
+		}
+	}
+	return 0
+}
+
 // With returns a copy of the policy file with a change applied. It fails if the result is not a valid policy.
 func (s Source) With(change Change) (Source, error) {
 	editor := policyfile.NewEditor(s.Path, s.Text)
@@ -116,10 +148,9 @@ func (s Source) With(change Change) (Source, error) {
 }
 
 // caughtUp brings an outdated policy.yaml up to date, by applying the changes that were published since. It returns
-// false if the file has unpublished changes of its own, or cannot be edited automatically. The exception is a file that
-// has gone back: the result then lacks its changes, and must not replace it.
+// false if the file has unpublished changes of its own, or cannot be edited automatically.
 func (s Source) caughtUp(chain policy.Chain) (Source, bool) {
-	if _, distance := nearestRevision(chain, s.Next(chain, 0)); distance > 0 && !s.wentBack {
+	if s.olderRevision(chain) == 0 {
 		return s, false
 	}
 	// Make up to two passes. Changing one value can change the default of another setting that the file omits, and the
@@ -180,7 +211,7 @@ func PrintNotes(env *cli.Env, notes policyfile.Errors) {
 func ReadText(path string) ([]byte, error) {
 	text, err := bounded.ReadSigned(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Invalid(ExportHint(path), "no such file: %s", path)
+		return nil, cli.Invalid(exportHint(path), "no such file: %s", path)
 	}
 	if err != nil {
 		return nil, cli.Invalid("", "%v", err)

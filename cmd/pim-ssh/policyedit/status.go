@@ -48,7 +48,9 @@ func PrintStatus(env *cli.Env, s Source, p Published) error {
 		env.Term.Result("%s", line)
 	}
 	if state == "changed" {
-		warnOfUndoing(env, p.Chain, &next)
+		for _, line := range undoneChanges(p.Chain, s.File) {
+			env.Term.Warn("this undoes a published change (%s)", line)
+		}
 		for _, warning := range NewWarnings(current, &next, env.Clock()) {
 			env.Term.Warn("warning: %s", warning)
 		}
@@ -83,9 +85,9 @@ func (p Published) compare(env *cli.Env, s Source) (state string, matches uint64
 
 	path := cli.ShellWord(s.Path)
 	replace := "pim-ssh policy show --replace --out " + path
-	if base, distance := nearestRevision(p.Chain, s.Next(p.Chain, 0)); distance == 0 && !s.wentBack {
-		return "outdated", base.Revision, refuse("get the newer file, for example with git pull; or else update this one, "+
-			"keeping its comments: pim-ssh policy edit --policy "+path+"; or replace it: "+replace, "it is the older revision %d", base.Revision)
+	if older := s.olderRevision(p.Chain); older > 0 {
+		return "outdated", older, refuse("get the newer file, for example with git pull; or else update this one, "+
+			"keeping its comments: pim-ssh policy edit --policy "+path+"; or replace it: "+replace, "it is the older revision %d", older)
 	}
 	if !sharesBroker(current, &s.Document) {
 		return "changed", 0, refuse(useOwnFile, "it lists none of this deployment's brokers")

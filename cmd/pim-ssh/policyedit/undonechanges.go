@@ -1,56 +1,86 @@
 package policyedit
 
 import (
+	"context"
+	"fmt"
 	"maps"
-	"math"
+	"os"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// nearestRevision guesses which recent revision a draft policy was based on. It returns the most similar revision and
-// the number of differences. The newest revision wins a tie.
-func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.Document, distance int) {
-	const searched = 50 // Limit how many revisions are searched, because each comparison reads the whole policy.
-	keepsLabels := maps.EqualFunc(next.LabelsByHost(), chain.Current().LabelsByHost(), maps.Equal)
-	keepsAddresses := maps.EqualFunc(next.HostAddresses, chain.Current().HostAddresses, slices.Equal)
-	// Leave the next three fields out of the comparison. They are filled in when a revision is signed, and do not come
-	// from policy.yaml.
-	next.Expires = 0
-	next.V = 0
-	next.Pins = nil
+// undoneChanges lists the published changes that a policy.yaml would undo without its author having seen them.
+//
+// If the file names its origin, these are the later changes that it lacks. Otherwise nobody knows what its author has
+// seen. They are then the users whom it drops, and whatever it changes back to an earlier state, unless that only takes
+// access away.
+func undoneChanges(chain policy.Chain, file policyfile.File) (undone []string) {
+	// Expires, Pins and Stops describe one revision, and do not come from policy.yaml.
+	current := *chain.Current()
+	current.Expires = 0
+	current.Pins = nil
+	current.Stops = ""
+	next := file.Next(chain, 0)
+	origin := file.Origin(chain).Revision
 
-	nearest = chain.Current()
-	distance = math.MaxInt
-	for age := range min(chain.Ref().Revision, searched) {
-		doc, _ := chain.At(chain.Ref().Revision - age)
-		// Skip the expensive comparison if this revision cannot beat the best match so far. Each added or removed user
-		// counts as at least one difference.
-		if usersOnlyIn(doc, &next)+usersOnlyIn(&next, doc) >= distance {
-			continue
+	var unexplained []string
+	if origin == 0 {
+		for _, user := range lists.Without(lists.SortedKeys(current.People), lists.SortedKeys(next.People)...) {
+			undone = append(undone, fmt.Sprintf("%s is missing from the file", user))
 		}
+		unexplained = policyfile.DifferenceWithoutLosses(&current, &next)
+	}
 
-		// If the draft has the current host labels, leave labels out of the comparison. They say nothing about the
-		// draft's age, because even a very old file inherits the current labels if it has no host_labels section.
-		if keepsLabels {
-			next.HostLabels = doc.HostLabels
+	isListed := map[string]bool{}
+	for number := current.Revision; number > max(origin, 1) && (origin > 0 || len(unexplained) > 0); number-- {
+		before, _ := chain.At(number - 1)
+		format := "revision %d: %s"
+		var lines []string
+		if origin > 0 {
+			lines = lists.Without(policyfile.Difference(before, &current), policyfile.Difference(before, &next)...)
+		} else {
+			format = "as before revision %d: %s"
+			rest := lists.Without(unexplained, policyfile.Difference(&current, before)...)
+			lines = lists.Without(unexplained, rest...)
+			unexplained = rest
 		}
-		if keepsAddresses {
-			next.HostAddresses = doc.HostAddresses
-		}
-
-		if changes := len(policyfile.Difference(doc, &next)); changes < distance {
-			nearest = doc
-			distance = changes
-		}
-		if distance == 0 {
-			break
+		for _, line := range lines {
+			if !isListed[line] {
+				undone = append(undone, fmt.Sprintf(format, number, line))
+			}
+			isListed[line] = true
 		}
 	}
-	return nearest, distance
+	return undone
+}
+
+// checkUndoing returns the published changes that a policy.yaml would undo, for the steward to confirm. If nobody can
+// be asked, it refuses such a file.
+func (j joined) checkUndoing(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags RevisionFlags) (term.Field, error) {
+	if flags.IsEdit || flags.ifRevision != nil || chain.Ref().Revision == 0 {
+		return term.Field{}, nil
+	}
+	undone := term.Field{Label: "undoes", Lines: undoneChanges(chain, file)}
+	if origin := file.Origin(chain); j.online && file.HasLifetime && origin.Revision > 0 && origin != chain.Ref() {
+		// Only a shorter term counts, because a restore can make the current one look longer than it is.
+		if current, differs := otherTerm(ctx, j.c, file.Lifetime); differs && current < file.Lifetime {
+			undone.Lines = append(undone.Lines, fmt.Sprintf("revision %d: expires: %s", chain.Ref().Revision, days(current)))
+		}
+	}
+	if len(undone.Lines) == 0 || (!flags.Yes && !env.NoInput && term.IsTerminal(os.Stdin)) {
+		return undone, nil
+	}
+
+	env.Term.StderrCard(term.Card{Fields: []term.Field{undone}})
+	return undone, broker.Refusef(broker.Conflict, fmt.Sprintf("make the file agree with pim-ssh policy show on these points; if "+
+		"it is meant to undo them, run pim-ssh policy propose or pim-ssh policy sign with --if-revision %d", chain.Ref().Revision),
+		"the file would undo published changes, so nothing was signed")
 }
 
 func usersOnlyIn(doc, other *policy.Document) (count int) {
@@ -60,22 +90,6 @@ func usersOnlyIn(doc, other *policy.Document) (count int) {
 		}
 	}
 	return count
-}
-
-// warnOfUndoing lists the published changes that a new revision would revert, if it seems to come from an outdated copy
-// of policy.yaml.
-func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
-	base, _ := nearestRevision(chain, *next)
-	current := *chain.Current()
-	// Clear three fields that must not be reported as undone changes. Expires differs in every revision. Pins lists the
-	// hosts that former operators enrolled, and stays in force even if later revisions omit it. Stops only names a
-	// cancelled revision, and is not a setting.
-	current.Expires = 0
-	current.Pins = nil
-	current.Stops = ""
-	for _, change := range lists.Without(policyfile.Difference(base, &current), policyfile.Difference(base, next)...) {
-		env.Term.Warn("this overrides a change made after revision %d: %s", base.Revision, change)
-	}
 }
 
 // warnOfReturningKeys warns about keys that an earlier revision removed and that the new revision lists again.

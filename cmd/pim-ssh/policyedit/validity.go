@@ -44,9 +44,9 @@ func otherTerm(ctx context.Context, c *cli.Connection, term statement.Seconds) (
 	return current, current > 0 && (current > term || current < term-min(7*statement.Day, term/4))
 }
 
-// DefaultValidity returns the validity period for a new revision that does not set one. It keeps the current revision's period
+// defaultValidity returns the validity period for a new revision that does not set one. It keeps the current revision's period
 // if possible.
-func DefaultValidity(ctx context.Context, c *cli.Connection) statement.Seconds {
+func defaultValidity(ctx context.Context, c *cli.Connection) statement.Seconds {
 	doc := c.Policy()
 	term, known := currentTerm(ctx, c)
 	if known && term > 0 {
@@ -69,14 +69,14 @@ func DefaultValidity(ctx context.Context, c *cli.Connection) statement.Seconds {
 
 // warnOfChangedTerm warns about two changes to how long the policy is valid. One is that the new revision expires
 // earlier than the current one. The other is that the file undoes a custom validity period, because it has a longer
-// "expires" setting or none. Files written by "policy show" lack that setting.
+// "expires" setting.
 func (j joined) warnOfChangedTerm(ctx context.Context, env *cli.Env, r Revision, term statement.Seconds, isChosen bool) {
 	if r.doc.Revision == 1 {
 		return
 	}
 	before := r.before.Current()
 	if c := j.connection(); c != nil && !isChosen && c.Chain().Ref() == r.before.Ref() {
-		if was, differs := otherTerm(ctx, c, term); differs && (was < term || term == policyfile.Lifetime) {
+		if was, differs := otherTerm(ctx, c, term); differs && was < term {
 			env.Term.Warn("warning: this changes the policy's term from %s to %s; to keep it, write in policy.yaml: "+
 				"expires: %[1]s", days(was), days(term))
 			return

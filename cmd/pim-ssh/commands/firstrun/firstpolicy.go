@@ -1,7 +1,6 @@
 package firstrun
 
 import (
-	"bytes"
 	"context"
 	_ "embed"
 	"errors"
@@ -57,8 +56,7 @@ func writePolicy(env *cli.Env, path string, text []byte) error {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
-	case bytes.Equal(before, text):
-		return nil
+	case policyfile.EqualExceptOrigin(before, text):
 	default:
 		aside := path + ".old"
 		for n := 2; !filecheck.IsMissing(aside); n++ {

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/filecheck"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/breakglasskit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -180,6 +181,7 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 		return nil, err
 	}
 
+	text = policyfile.SetOrigin(text, statement.PolicyRef{Revision: 1, Hash: first.Hash()}, statement.PolicyRef{})
 	if err := errors.Join(writePolicy(r.Env, r.policyFile, text), r.WriteSettings(cli.Settings{Person: admin, Key: own.Name}),
 		r.offered.add(first)); err != nil {
 		return nil, err

@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/policyedit"
@@ -13,7 +12,6 @@ import (
 
 func proposeCommand(env *cli.Env) *cobra.Command {
 	var flags policyedit.RevisionFlags
-	var expected uint64
 	cmd := &cobra.Command{
 		Use:   "propose [FILE]",
 		Short: "sign a policy.yaml and publish it, or send it to other stewards",
@@ -22,58 +20,16 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			"If your signature is enough, the revision takes effect immediately. Otherwise it waits in the other\n" +
 			"stewards' inbox for up to 7 days, and they sign it with `pim-ssh policy approve`. If the policy has\n" +
 			"stewards.delay, most revisions then wait for that long, and any steward can stop them.\n\n" +
+			"A comment in FILE names the revision that it came from, and is updated. If FILE would undo a later\n" +
+			"change, you are asked. With --yes or without a terminal, the command then exits with 7.\n\n" +
 			"FILE can also be a signed policy file from `pim-ssh policy sign`, which is published as it is.",
 		Example: "  pim-ssh policy status\n  $EDITOR policy.yaml\n  pim-ssh policy propose",
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path := policyedit.SourcePath(env, strings.Join(args, ""))
-			// Take the lock before reading the file, and hold it until the current policy has been fetched. Otherwise
-			// another command could publish an edit between those two steps, and the text that we read would lack that
-			// edit.
-			lock, err := env.LockFile(cmd.Context(), path)
-			if err != nil {
-				return err
-			}
-			defer lock.Close()
-
-			data, err := bounded.ReadSigned(path)
-			if err != nil {
-				return cli.Invalid(policyedit.ExportHint(path), "%v", err)
-			}
-			isConditional := cmd.Flags().Changed("if-revision")
-			if policyedit.IsChainFile(data) {
-				if isConditional {
-					return cli.Usage("leave out --if-revision", "%s is signed, so it already names the revision that it follows", path)
-				}
-				return policyedit.PublishFile(cmd.Context(), env, path, data)
-			}
-
-			file, err := policyfile.Parse(path, data)
-			if err != nil {
-				return err
-			}
-			policyedit.PrintNotes(env, file.Notes)
-
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			_ = lock.Close() // do not block other commands during the confirmation prompt
-
-			var r policyedit.Revision
-			if isConditional {
-				r, err = policyedit.SubmitIfAt(cmd.Context(), c, expected, file, flags)
-			} else {
-				r, err = policyedit.Submit(cmd.Context(), c, c.Chain(), file, flags)
-			}
-			if err != nil {
-				return err
-			}
-			policyedit.LastMatch{Policy: r.Ref()}.Save(env, path)
-			return policyedit.PrintProposed(c, r)
+			return policyedit.ProposeFile(cmd.Context(), env, policyedit.SourcePath(env, strings.Join(args, "")), flags)
 		},
 	}
-	cmd.Flags().Uint64Var(&expected, "if-revision", 0, "exit with 7 unless revision `N` is in force, and sign only if needed")
+	flags.AddIfRevision(cmd)
 	flags.AddProposeFlags(cmd)
 	return cmd
 }
@@ -105,10 +61,7 @@ func renewCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 
-			if !isChosen {
-				lifetime = policyedit.DefaultValidity(cmd.Context(), c)
-			}
-			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime}
+			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime, HasLifetime: isChosen}
 			// Do not copy the Pins field, which lists the hosts that former operators enrolled. Once published, that
 			// list applies under all later revisions too.
 			file.Document.Pins = nil

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/policyedit"
@@ -27,8 +28,8 @@ func showCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "print the current policy as YAML or as the signed JSON",
-		Long: "The output has no comments and no expires, because they are not signed. To change the policy, edit\n" +
-			"your own policy.yaml instead. Only --replace overwrites a file that has other content.",
+		Long: "The output names its revision in a comment. It lacks your own comments and expires, because they\n" +
+			"are not signed. Only --replace overwrites a file that has other content.",
 		Example: "  # Recreate a policy.yaml that was lost\n" +
 			"  pim-ssh policy show --out policy.yaml\n\n" +
 			"  # Print an earlier revision exactly as it was signed\n" +
@@ -82,7 +83,7 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 		if c.JSON() {
 			return t.JSON(jsontext.Value(c.Chain().Proof(number).Payload))
 		}
-		t.Bytes([]byte(policyfile.Write(doc)))
+		t.Bytes(policyfile.SetOrigin([]byte(policyfile.Write(doc)), c.Chain().Until(number).Ref(), statement.PolicyRef{}))
 		return nil
 	}
 
@@ -101,7 +102,6 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 	if err := saveExport(c.Env, out, data.Bytes(), replace); err != nil || c.JSON() {
 		return err
 	}
-	policyedit.LastMatch{Policy: c.Chain().Ref()}.Save(c.Env, out) // so an older revision counts as an edit
 	c.Term.Value(fmt.Sprint(number))
 	return nil
 }
@@ -116,7 +116,7 @@ func saveExport(env *cli.Env, path string, data []byte, replace bool) error {
 		return err
 	}
 
-	if len(old) > 0 && !bytes.Equal(old, data) {
+	if len(old) > 0 && !policyfile.EqualExceptOrigin(old, data) {
 		if !replace {
 			return broker.Refusef(broker.Conflict, "add --replace, or choose another name with --out",
 				"%s already exists with different content, so it was not replaced", path)

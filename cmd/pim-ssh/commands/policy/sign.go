@@ -44,6 +44,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 		"sign as this `USER`, who must be a steward (default: the user who joined, or else the steward whose key is "+
 			"in the ssh-agent)")
 	set.StringVar(&flags.Custodian, "custodian", "", custodianUsage)
+	flags.AddIfRevision(cmd)
 	flags.AddProposeFlags(cmd)
 	cli.OutFlag(cmd, env, &flags.Out, "write the signed policy to `FILE` (default: policy.chain)")
 	return cmd

@@ -42,7 +42,6 @@ func statusCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s.LoadLastMatch(env, p.Chain)
 			return policyedit.PrintStatus(env, s, p)
 		},
 	}

@@ -28,7 +28,6 @@ type personChange struct {
 	isRemoval, block    bool
 
 	path     string
-	original policyedit.Source // the file before an edit that is not proposed
 	person   statement.Person
 	before   policy.Document
 	after    policy.Document
@@ -110,9 +109,6 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 		joined, _ := env.Connect(ctx)
 		policyedit.WarnOfRemovedKeys(ctx, env, joined, &c.before, &c.after)
 	}
-	if joined, err := env.Offline(); err == nil {
-		c.original.SaveLastMatch(joined)
-	}
 	return nil
 }
 
@@ -161,7 +157,6 @@ func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() e
 	if err != nil {
 		return err
 	}
-	c.original = before
 	text, changes, err := c.apply(before, edit)
 	if err != nil {
 		return err

@@ -38,9 +38,9 @@ func (s *script) revise(ts *testscript.TestScript, _ bool, args []string) {
 		environment[key] = ts.Getenv(key)
 	}
 	s.as(ts, false, []string{"dave"})
-	// --allow-unreadable is needed because a script's hosts have no agent to report which policy versions they support.
-	ts.Check(ts.Exec("pim-ssh", "policy", "sign", revised, "--yes", "--allow-unreadable", "--upgrade", "-o",
-		filepath.Join(s.work, "revised.chain")))
+	ts.Check(ts.Exec("pim-ssh", "policy", "show", "--replace", "--out", filepath.Join(s.work, "dev", "shown.yaml")))
+	ts.Check(ts.Exec("pim-ssh", "policy", "sign", revised, "--yes", "--if-revision", strings.TrimSpace(ts.ReadFile("stdout")),
+		"--out", filepath.Join(s.work, "revised.chain")))
 	ts.Check(ts.Exec("pim-ssh", "policy", "apply", filepath.Join(s.work, "revised.chain")))
 	for key, value := range environment {
 		ts.Setenv(key, value)
