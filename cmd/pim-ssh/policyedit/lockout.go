@@ -2,7 +2,6 @@ package policyedit
 
 import (
 	"context"
-	"maps"
 	"net"
 	"slices"
 
@@ -37,15 +36,21 @@ func lockoutWarnings(before, next *policy.Document) (lines []string) {
 			"the old one later")
 	}
 
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(next.Brokers)), func(name statement.BrokerName) bool {
-		was := before.Brokers[name]
-		is := next.Brokers[name]
-		return was.Address == is.Address && was.Identity == is.Identity
-	}) {
+	if !keepsABroker(before, next) {
 		lines = append(lines, "no broker keeps its address and identity key; if the new ones are wrong, hosts and users "+
 			"lose contact with the brokers and cannot receive a correction")
 	}
 	return lines
+}
+
+// keepsABroker reports whether some broker keeps its address and its identity key.
+func keepsABroker(before, next *policy.Document) bool {
+	for name, is := range next.Brokers {
+		if was := before.Brokers[name]; was.Address == is.Address && was.Identity == is.Identity {
+			return true
+		}
+	}
+	return false
 }
 
 // movedBrokers returns the brokers whose address the revision changes.
@@ -73,10 +78,10 @@ func (r Revision) warnOfWrongAddresses(ctx context.Context, env *cli.Env) {
 	}
 }
 
-// checkABrokerAnswers refuses a change of broker addresses if no broker answers at the revision's addresses. Hosts and
-// users could then never receive a correction.
+// checkABrokerAnswers refuses a change of brokers' addresses or identity keys if no broker answers as the revision
+// lists it. Hosts and users could then never receive a correction.
 func (r Revision) checkABrokerAnswers(ctx context.Context, env *cli.Env) error {
-	if len(r.movedBrokers()) == 0 {
+	if len(r.movedBrokers()) == 0 && keepsABroker(r.before.Current(), r.doc) {
 		return nil
 	}
 	for _, b := range r.doc.Brokers {
@@ -84,6 +89,6 @@ func (r Revision) checkABrokerAnswers(ctx context.Context, env *cli.Env) error {
 			return nil
 		}
 	}
-	return cli.Invalid("correct the address; if it is right, put it in policy.yaml and run: pim-ssh policy sign policy.yaml",
+	return cli.Invalid("correct the address and identity key; if they are right, put them in policy.yaml and run: pim-ssh policy sign policy.yaml",
 		"no broker answers at its address in this revision, so nothing was signed")
 }
