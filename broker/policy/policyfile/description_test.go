@@ -21,8 +21,8 @@ func described(t *testing.T, name, description string) *policy.Document {
 func TestANameOrADescriptionRequiresVersion6(t *testing.T) {
 	for _, doc := range []*policy.Document{described(t, strings.Repeat("é", 30), ""), described(t, "", strings.Repeat("é", 100))} {
 		read, err := Read("policy.yaml", []byte(Write(doc)))
-		if err != nil || read.V != 6 {
-			t.Fatalf("version %d: %v", read.V, err)
+		if err != nil || read.MinVersion() != 6 {
+			t.Fatalf("version %d: %v", read.MinVersion(), err)
 		}
 		read.V = 5
 		if got := fmt.Sprint(read.CheckRules()); !strings.Contains(got, "requires signed policy format 6") {

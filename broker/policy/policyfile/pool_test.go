@@ -26,8 +26,8 @@ func TestPoolsAreWrittenAndReadBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if changes := Difference(doc, &file.Document); len(changes) > 0 || len(file.Document.Pools) != 2 || file.Document.V != 5 {
-		t.Errorf("version %d, %d pools: %q", file.Document.V, len(file.Document.Pools), changes)
+	if changes := Difference(doc, &file.Document); len(changes) > 0 || len(file.Document.Pools) != 2 || file.Document.MinVersion() != 5 {
+		t.Errorf("version %d, %d pools: %q", file.Document.MinVersion(), len(file.Document.Pools), changes)
 	}
 }
 

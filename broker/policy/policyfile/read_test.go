@@ -182,6 +182,7 @@ func TestGoodFilesGiveTheirDocument(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			parsed.Document.V = parsed.Document.MinVersion() // so that a new version changes no JSON file
 			payload, err := policy.Draft(policy.Chain{}.Next(parsed.Document, 1_800_000_000))
 			if err != nil {
 				t.Fatal(err)
