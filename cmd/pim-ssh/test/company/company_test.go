@@ -55,7 +55,8 @@ func TestCompany(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	outcomes.Require(t, 0, "steps run at the same time", "a command is killed")
+	outcomes.Require(t, 0, "steps run at the same time", "a command is killed", "a stale file is refused",
+		"a stale file without a revision is refused")
 	outcomes.Require(t, 0, "audit grants is incomplete", "audit grants is verified", "audit play is verified",
 		"audit evidence is verified", "audit report is verified")
 	for first := range stepKinds() {

@@ -46,6 +46,7 @@ type company struct {
 	successor      string // the next operator, during a handover
 	engineers      []string
 	leavers        []string
+	copies         []string // earlier texts of policy.yaml
 
 	hasExpired bool // whether the policy has ever expired
 	hasDelay   bool
@@ -140,10 +141,12 @@ func (c *company) play(words []string) {
 	c.transcript = nil
 	c.steps = year
 	for len(c.steps) > 0 {
+		c.keepCopy()
 		c.takeStep()
 	}
 	c.trace("# the end of the year")
 	c.review()
+	c.publishStaleFiles()
 }
 
 func (c *company) takeStep() {

@@ -131,6 +131,18 @@ func (c *company) leaver() {
 	var last access
 	c.withoutOverlap(func() { last = c.requestAndLogIn(c.as(name), "request") })
 	steward := c.otherSteward("")
+	// A whole file would undo a concurrent change. Editing the file cannot be repeated after a kill.
+	if !c.busy[aStep] && c.kills == nil && c.choices.IntN(2) == 0 {
+		c.withoutOverlap(func() { c.dropFromFile(steward, name) })
+		c.checkEnds(last)
+	} else {
+		c.blockAndRemove(steward, name, last)
+	}
+	c.leavers = append(c.leavers, name)
+	c.noteIneligible(name)
+}
+
+func (c *company) blockAndRemove(steward *computer, name string, last access) {
 	c.block(steward, name, "has left")
 	c.checkEnds(last)
 	removed := c.revise(steward, "user remove %s", name)
@@ -139,8 +151,6 @@ func (c *company) leaver() {
 		c.pause(stepNeedsQuiet)
 		steward.try("policy person remove %s", name)
 	}
-	c.leavers = append(c.leavers, name)
-	c.noteIneligible(name)
 }
 
 func (c *company) handover() {
