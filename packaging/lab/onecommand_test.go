@@ -53,6 +53,7 @@ func TestOneCommand(t *testing.T) {
 	t.Run("100 MB", s.largeOutput)
 	t.Run("with the ssh setup", s.withSetup)
 	t.Run("ForceCommand", s.forceCommand)
+	t.Run("a shell that ignores -c", s.wrappedShell)
 	t.Run("observe mode", s.observeMode)
 	t.Run("extensions and a dead system", s.windows)
 }
@@ -470,6 +471,27 @@ func (s commandLab) forceCommand(t *testing.T) {
 	if after := findings(); after != before {
 		t.Errorf("findings and alerts changed from\n%s\nto\n%s", before, after)
 	}
+}
+
+// wrappedShell changes the shell while the agent is down and has lost its findings, as during a reboot.
+func (s commandLab) wrappedShell(t *testing.T) {
+	s.hold(t, "true")
+	s.Put(t, "db1", "/usr/local/bin/logged-shell", 0o755, []byte("#!/bin/sh\nexec /bin/bash\n"))
+	setShell := func(shell string) {
+		s.host(t, "systemctl stop pim-hostd.socket pim-hostd; rm -f /run/pim-ssh/holes.json; "+
+			"sed -i '/^postgres:/s,[^:]*$,"+shell+",' /etc/passwd; systemctl start pim-hostd.socket pim-hostd")
+	}
+	setShell("/usr/local/bin/logged-shell")
+	t.Cleanup(func() {
+		setShell("/bin/bash")
+		wait.Within(t, "commands to run again", timeout, func() bool { return s.run(t, "id -u").Code == 0 })
+	})
+
+	wait.Within(t, "the host to name the shell", timeout, func() bool {
+		got := s.desk(t, "echo '"+counted("wrapped")+"' | ssh"+ownSSH+"postgres@db1")
+		return got.Code == 0 || strings.Contains(got.Err, "logged-shell")
+	})
+	s.wantRuns(t, "wrapped", 0)
 }
 
 func (s commandLab) observeMode(t *testing.T) {
