@@ -75,11 +75,13 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		f.printFirstEnforce(ctx, stdout, os.Stderr, before)
 	}
 
-	if why != nil {
-		warnOfFallback(os.Stderr, why)
+	if why == nil {
+		return saveConfig(configFile, lastConfig)
+	}
+	if isUnattended { // the policy has been applied, and the agent reports the mistake itself
 		return nil
 	}
-	return saveConfig(configFile, lastConfig)
+	return withFallback(why)
 }
 
 // planHere returns the configuration that the stored policy and host.yaml require on this host.

@@ -116,7 +116,7 @@ func poolConfig(warn io.Writer, path, last string) (config, error) {
 		return config{}, cmp.Or(why, fmt.Errorf("%s has no pool section: see host.yaml(5)", path))
 	}
 	if why != nil {
-		warnOfFallback(warn, why)
+		fmt.Fprintln(warn, "pim-hostd:", withFallback(why))
 	}
 	return c, nil
 }

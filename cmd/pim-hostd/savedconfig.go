@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"slices"
@@ -53,9 +52,9 @@ func readSavedConfig(last string) (config, error) {
 	return w.config(last, data)
 }
 
-// warnOfFallback warns that the saved copy is in use because of a mistake in host.yaml.
-func warnOfFallback(warn io.Writer, why error) {
-	fmt.Fprintf(warn, "pim-hostd: %v; the last valid version of the file stays in effect\n", why)
+// withFallback adds to a mistake in host.yaml that the saved copy is in use.
+func withFallback(why error) error {
+	return fmt.Errorf("%w; the last valid version of the file stays in effect", why)
 }
 
 // saveConfig updates the saved copy of host.yaml, or removes the copy if host.yaml no longer exists.

@@ -41,4 +41,8 @@ func TestAHostThatWouldLockEveryoneOutIsLeftAlone(t *testing.T) {
 	}
 	s.root(t, host, "umount /usr/lib/*/security/pam_pim.so && pim-hostd enforce && chmod 4750 /usr/bin/sudo").Want(t, 0)
 	wantWords(t, s.root(t, host, "pim-hostd doctor").Want(t, 1).Out, "sudo_unusable", "alice may not run /usr/bin/sudo")
+
+	// A script that removes an exemption must learn that its file is not in effect.
+	wantWords(t, s.root(t, host, "echo 'exmpt: []' >>/etc/pim-ssh/host.yaml; pim-hostd enforce").Want(t, 1).Err, "exmpt", "stays in effect")
+	s.root(t, host, "PIM_HOSTD_UNATTENDED=1 pim-hostd enforce").Want(t, 0)
 }

@@ -63,10 +63,11 @@ func TestFirstEnforcementIsRefusedIfBreakglassCannotUseSudo(t *testing.T) {
 		"sshd will start without new privileges": refused("NoNewPrivileges", 0o4755, func(o *ostest.OS, s *ostest.Systemd) {
 			s.Set(o.Platform.SSH.Service, map[string]any{"NoNewPrivileges": true})
 		}),
-		"an sshd with another configuration does not count": func(o *ostest.OS) {
+		"only an sshd that listens with the default configuration counts": func(o *ostest.OS) {
 			o.StartSystemd()
-			o.Write(o.AddProcess(10, sshdProgram, "sshd -f /etc/ssh/sftp_only")+"/status", restricted)
-			o.Write(o.AddProcess(11, sshdProgram, "sshd -D")+"/status", "NoNewPrivs:\t0\n")
+			o.Write(o.AddProcess(10, sshdProgram, "sshd: sshd -f /etc/ssh/sftp_only [listener]")+"/status", restricted)
+			o.Write(o.AddProcess(12, sshdProgram, "sshd -T")+"/status", restricted)
+			o.Write(o.AddProcess(11, sshdProgram, "sshd: sshd -D [listener]")+"/status", "NoNewPrivs:\t0\n")
 			o.Must(apply(o, hostWithSudo(o, 0o4755)))
 		},
 		"later it is a finding, until breakglass is in sudo's group": func(o *ostest.OS) {

@@ -17,8 +17,11 @@ func HasNoNewPrivs(ctx context.Context, ssh configfiles.SSH) bool {
 	running, _, _ := runningServers()
 	service, _ := units.ServiceProperties(ctx, ssh.Service)
 	return service["NoNewPrivileges"] == true || slices.ContainsFunc(running, func(s runningServer) bool {
-		status, _ := os.ReadFile(s.dir + "/status") // the process may have exited
-		return Server{Args: configOptions(s.words)}.ConfigFile() == configfiles.SSHDConfig &&
+		// Only a listener counts, because our own scan runs sshd -T with the flag. Either may have exited by now.
+		title, _ := os.ReadFile(s.dir + "/cmdline")
+		status, _ := os.ReadFile(s.dir + "/status")
+		return strings.Contains(string(title), " [listener]") &&
+			Server{Args: configOptions(s.words)}.ConfigFile() == configfiles.SSHDConfig &&
 			strings.Contains(string(status), "\nNoNewPrivs:\t1")
 	})
 }
