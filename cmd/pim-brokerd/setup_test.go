@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
 )
@@ -185,7 +186,7 @@ func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
 	mustSay(t, dave.read(userPolicy), "# Stewards sign", recovery, strings.Fields(dave.read(".ssh/id_ed25519.pub"))[1])
 	mustSay(t, dave.mustRun(0, "account", "whoami"), "steward", "operator", "auditor")
 	mustSay(t, dave.mustRun(0, "roles"), "root")
-	mustSay(t, dave.mustRun(0, "cluster", "rules"), "10")
+	mustSay(t, dave.mustRun(0, "cluster", "rules"), fmt.Sprint(event.Rules))
 
 	check(t, os.Remove(dave.file(userRecovery+".pub")))
 	mustSay(t, dave.mustRun(0, "doctor"), "the recovery key is still on this computer")

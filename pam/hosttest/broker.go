@@ -60,7 +60,7 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/statements", b.serveStatements)
 	mux.HandleFunc("POST /v1/pieces", b.serveChunk)
-	mux.HandleFunc("GET /v1/policy", b.servePolicies)
+	mux.HandleFunc("GET /v1/policy", b.policiesFor(w.Chain.Deployment(), identity))
 	mux.HandleFunc("GET /v1/watch", b.serveWatch)
 	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.serveKeyPipe)
 	mux.HandleFunc("GET /v1/tile/{path...}", func(w http.ResponseWriter, r *http.Request) {
@@ -131,14 +131,25 @@ func (b *ScriptedBroker) serveStatements(w http.ResponseWriter, r *http.Request)
 	_, _ = w.Write(Encode(b.t, api.Answer{Index: uint64(len(b.posted))}))
 }
 
-func (b *ScriptedBroker) servePolicies(w http.ResponseWriter, r *http.Request) {
-	after, err := strconv.Atoi(r.FormValue("after"))
-	chain := b.Policies.Load()
-	if err != nil || chain == nil {
-		http.NotFound(w, r)
-		return
+// policiesFor serves the policy only to a caller that proves that it knows a revision. Every call from a host must do
+// that, because the brokers may not know the host.
+func (b *ScriptedBroker) policiesFor(deployment statement.Hash, identity ed25519.PrivateKey) http.HandlerFunc {
+	own, _ := statement.KeyOfPublic(identity.Public()) // cannot fail for an Ed25519 key
+	return func(w http.ResponseWriter, r *http.Request) {
+		after, err := strconv.Atoi(r.FormValue("after"))
+		chain := b.Policies.Load()
+		knows := func(hash statement.Hash) bool {
+			return r.Header.Get(api.HeaderKnows) == api.ProveKnown(hash, own).String()
+		}
+		switch {
+		case err != nil || chain == nil:
+			http.NotFound(w, r)
+		case !knows(deployment) && !slices.ContainsFunc(*chain, func(p statement.Proof) bool { return knows(p.Hash()) }):
+			http.Error(w, "the caller knows no revision", http.StatusForbidden)
+		default:
+			_, _ = w.Write(Encode(b.t, api.Policies{Policies: (*chain)[min(after, len(*chain)):]}))
+		}
 	}
-	_, _ = w.Write(Encode(b.t, api.Policies{Policies: (*chain)[min(after, len(*chain)):]}))
 }
 
 func (b *ScriptedBroker) serveWatch(w http.ResponseWriter, r *http.Request) {

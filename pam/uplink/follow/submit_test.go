@@ -17,7 +17,6 @@ import (
 	"pim-ssh/broker/watch"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/uplink/link"
 )
 
 // leftovers returns a report of changes left behind by a grant, with the given items and one more.
@@ -151,7 +150,7 @@ func TestTheEndOfASessionFollowsAStartThatARestoreLost(t *testing.T) {
 // connect returns the submitter of a new connection, whose broker has announced the given rules version.
 func (f *testFollower) connect(t *testing.T, rules int) *submitter {
 	t.Helper()
-	route := link.Route{Brokers: f.ledger.Chain().Current().Brokers, Address: f.config.Broker}
+	route := f.route(f.ledger.Chain())
 	client, err := f.config.Uplink.Open(t.Context(), route, f.ledger.Enrolment().Identity)
 	if err != nil {
 		t.Fatal(err)

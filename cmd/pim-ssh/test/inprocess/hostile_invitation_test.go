@@ -217,8 +217,10 @@ func TestNobodyBetweenThemCanSwapAnInvitedUsersKeyOrPolicy(t *testing.T) {
 		p.configure(identity, foreign)
 		p.want(hana, 3, "did not send the policy that this join code names", "login", line.Text(), "--timeout", "1m")
 	}
-	// Someone in the middle who passes on the real policy gets no further.
+	// Someone in the middle cannot use her request to read the policy, and gets no further with a copy of it.
 	p.configure(clitest.NewKey(t), nil)
+	p.want(hana, 3, "did not send the policy that this join code names", "login", line.Text(), "--timeout", "1m")
+	p.configure(clitest.NewKey(t), map[string]any{"/v1/policy?after=0": api.Policies{Policies: p.chain.Proofs()}})
 	p.want(hana, 69, "key is not in the policy", "login", line.Text(), "--timeout", "1m")
 	p.configure(p.identity, map[string]any{"/v1/mailboxes/": invite.SealedMail{Letter: guess.SealLetter([]byte(`{"user":"erin","from":"dave"}`))}})
 	p.want(hana, 3, "forged or damaged letter", "login", line.Text(), "--timeout", "1m")
