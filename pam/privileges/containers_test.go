@@ -69,26 +69,31 @@ func TestRootsStoreIsSkippedOnlyWhereItIsClosed(t *testing.T) {
 		prepare  func(*testing.T, Machine)
 		skipped  bool
 	}{
-		"Docker":                 {dir: "/var/lib/docker", mode: 0o710, skipped: true},
-		"podman":                 {dir: "/var/lib/containers/storage/overlay", mode: 0o700, skipped: true},
-		"containerd's mounts":    {dir: "/run/containerd/io.containerd.runtime.v2.task/moby/1", mode: 0o700, skipped: true},
-		"LXC":                    {dir: "/var/lib/lxc/web", mode: 0o770, skipped: true},
-		"moved by daemon.json":   {dir: "/srv/d", mode: 0o710, prepare: setting("/etc/docker/daemon.json", `{"debug":true,"data-root": "/srv/d"}`), skipped: true},
-		"moved by storage.conf":  {dir: "/srv/p/overlay", mode: 0o700, prepare: setting("/etc/containers/storage.conf", "[storage]\ngraphroot = \"/srv/p\"\n"), skipped: true},
-		"moved by a link":        {dir: "/srv/d", mode: 0o710, prepare: link("/srv/d"), skipped: true},
-		"open to everybody":      {dir: "/var/lib/docker", mode: 0o711},
-		"open to a group":        {dir: "/var/lib/docker", mode: 0o710, gid: 990},
-		"owned by a user":        {dir: "/var/lib/docker", mode: 0o700, uid: 1000},
-		"opened by an ACL":       {dir: "/var/lib/docker", mode: 0o700, prepare: func(t *testing.T, m Machine) { letAliceSearch(t, m, "/var/lib/docker") }},
-		"a similar name":         {dir: "/var/lib/docker2", mode: 0o700},
-		"a setting in a comment": {dir: "/srv/p", mode: 0o700, prepare: setting("/etc/containers/storage.conf", "# graphroot = \"/srv/p\"\n")},
-		"a link to an open one":  {dir: "/srv/d", mode: 0o755, prepare: link("/srv/d")},
-		"a link to /root":        {dir: "/root", mode: 0o700, prepare: link("/root")},
-		"a setting that names /": {dir: "/root", mode: 0o700, prepare: setting("/etc/docker/daemon.json", `{"data-root":"/"}`)},
+		"Docker":                             {dir: "/var/lib/docker", mode: 0o710, skipped: true},
+		"podman":                             {dir: "/var/lib/containers/storage/overlay", mode: 0o700, skipped: true},
+		"containerd's mounts":                {dir: "/run/containerd/io.containerd.runtime.v2.task/moby/1", mode: 0o700, skipped: true},
+		"LXC":                                {dir: "/var/lib/lxc/web", mode: 0o770, skipped: true},
+		"moved by daemon.json":               {dir: "/srv/d", mode: 0o710, prepare: setting("/etc/docker/daemon.json", `{"debug":true,"data-root": "/srv/d"}`), skipped: true},
+		"moved by storage.conf":              {dir: "/srv/p/overlay", mode: 0o700, prepare: setting("/etc/containers/storage.conf", "[storage]\ngraphroot = \"/srv/p\"\n"), skipped: true},
+		"moved by a link":                    {dir: "/srv/d", mode: 0o710, prepare: link("/srv/d"), skipped: true},
+		"userns-remap":                       {dir: "/var/lib/docker", mode: 0o710, gid: 231072, skipped: true},
+		"open to a user's subordinate group": {dir: "/var/lib/docker", mode: 0o710, gid: 100000},
+		"remapped to a user's group too":     {dir: "/var/lib/docker", mode: 0o710, gid: 231080},
+		"open to everybody":                  {dir: "/var/lib/docker", mode: 0o711},
+		"open to a group":                    {dir: "/var/lib/docker", mode: 0o710, gid: 990},
+		"owned by a user":                    {dir: "/var/lib/docker", mode: 0o700, uid: 1000},
+		"opened by an ACL":                   {dir: "/var/lib/docker", mode: 0o700, prepare: func(t *testing.T, m Machine) { letAliceSearch(t, m, "/var/lib/docker") }},
+		"a similar name":                     {dir: "/var/lib/docker2", mode: 0o700},
+		"a setting in a comment":             {dir: "/srv/p", mode: 0o700, prepare: setting("/etc/containers/storage.conf", "# graphroot = \"/srv/p\"\n")},
+		"a link to an open one":              {dir: "/srv/d", mode: 0o755, prepare: link("/srv/d")},
+		"a link to /root":                    {dir: "/root", mode: 0o700, prepare: link("/root")},
+		"a setting that names /":             {dir: "/root", mode: 0o700, prepare: setting("/etc/docker/daemon.json", `{"data-root":"/"}`)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := testMachine(t)
+			installPrograms(t, m, "dockerd", "podman", "containerd", "lxc-start")
+			writeFile(t, m, "/etc/subgid", "alice:100000:65536\ndockremap:231072:65536\nalice:231080:1\n", 0o644)
 			file := c.dir + "/layer/usr/bin/su"
 			putFile(t, m, file, 0o4755, 0, 0)
 			setAccess(t, m, c.dir, c.mode, c.uid, c.gid)
@@ -102,11 +107,64 @@ func TestRootsStoreIsSkippedOnlyWhereItIsClosed(t *testing.T) {
 	}
 }
 
+func installPrograms(t *testing.T, m Machine, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		writeFile(t, m, "/usr/bin/"+program, "", 0o755)
+	}
+}
+
+func TestAStoreIsSkippedOnlyOnceItsRuntimeIsInstalled(t *testing.T) {
+	for dir, runtime := range map[string]string{
+		"/var/lib/docker":   "/usr/bin/dockerd",
+		"/srv/moved":        "/usr/bin/dockerd",
+		"/var/lib/kubelet":  "/usr/bin/k3s",
+		"/var/lib/machines": "/usr/bin/systemd-nspawn",
+		"/var/snap/docker":  "/etc/systemd/system/snap.docker.dockerd.service",
+	} {
+		m := testMachine(t)
+		installPrograms(t, m, "podman")
+		writeFile(t, m, "/etc/docker/daemon.json", `{"data-root": "/srv/moved"}`, 0o644)
+		before := takeSnapshot(t, m)
+		putFile(t, m, dir+"/sh", 0o4755, 0, 0)
+		setAccess(t, m, dir, 0o700, 0, 0)
+		if got := changedPaths(t, m, before); !slices.Equal(got, []string{dir + "/sh"}) {
+			t.Errorf("%s without its runtime: %q", dir, got)
+		}
+		writeFile(t, m, runtime, "", 0o755)
+		if got := changedPaths(t, m, before); !slices.Equal(got, []string{runtime}) {
+			t.Errorf("%s with its runtime: %q", dir, got)
+		}
+	}
+}
+
+func TestAUsersStoreHidesOnlyTheirOwnSubordinateIDs(t *testing.T) {
+	const own, others = 100041, 231072
+	for owner, uid := range map[string]int{"alice": 1000, "1000": 1000, "zoe": 5000} {
+		m := testMachine(t)
+		writeFile(t, m, "/getent", "#!/bin/sh\necho zoe:x:5000:5000::/home/zoe:/bin/sh\n", 0o755) // zoe is in a directory
+		m.Platform.Programs.Getent = m.path("/getent")
+		for _, file := range []string{"/etc/subuid", "/etc/subgid"} {
+			writeFile(t, m, file, owner+":100000:65536\nyann:231072:65536\n", 0o644)
+		}
+		before := takeSnapshot(t, m)
+		const store = "/srv/containers"
+		putFile(t, m, store+"/own", 0o6755, own, own)
+		putFile(t, m, store+"/uid", 0o4755, others, uid)
+		putFile(t, m, store+"/gid", 0o2755, uid, others)
+		setAccess(t, m, store, 0o700, uid, uid)
+		if got, want := changedPaths(t, m, before), []string{store + "/gid", store + "/uid"}; !slices.Equal(got, want) {
+			t.Errorf("in the store of %s: got %q, want %q", owner, got, want)
+		}
+	}
+}
+
 func TestAClosedStoreCostsNothingUntilItIsOpenedOrMountedElsewhere(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
 	m := testMachine(t)
+	installPrograms(t, m, "dockerd")
 	m.Limits.Files = 100
 	before := takeSnapshot(t, m)
 	putFile(t, m, "/var/lib/docker/layer/su", 0o4755, 0, 0)

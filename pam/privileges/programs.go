@@ -37,7 +37,7 @@ func (s *scanner) programs(ctx context.Context, accounts []system.Account) {
 		}
 	}
 
-	stores := s.findStores(accounts, tops)
+	stores := s.findStores(ctx, accounts, tops)
 	entered := map[string]bool{}
 	w := walk{s, func(path string, entry fs.DirEntry, in *zone) bool {
 		isInPath, isTop := inPath[path]

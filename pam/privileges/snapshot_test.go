@@ -99,7 +99,7 @@ func FuzzStoreSettings(f *testing.F) {
 			}
 		}
 		for _, r := range parseIDRanges(text) {
-			if r.first > 0 && (idRanges{r}).has(0) {
+			if r.first > 0 && (idRanges{r}).ownersOf(0) != nil {
 				t.Errorf("%+v contains root", r)
 			}
 		}

@@ -1,6 +1,7 @@
 package privileges
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,27 +11,37 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/system"
 )
 
 // Container images are full of setuid files. Whether those matter depends on who can run them, so a store's name never
-// hides a file by itself: the store must also be closed to other users.
+// hides a file by itself: the store must also be closed to other users, and root's must belong to an installed runtime.
 
-// rootStores are where container runtimes that run as root keep their images and mount their containers.
-var rootStores = []string{"/var/lib/docker", "/run/docker", "/var/snap/docker", "/var/lib/containers", "/run/containers",
-	"/var/lib/containerd", "/run/containerd", "/var/lib/buildkit", "/var/lib/nerdctl", "/var/lib/lxc", "/var/cache/lxc",
-	"/var/lib/incus", "/var/lib/lxd", "/var/snap/lxd", "/var/lib/machines", "/var/lib/rancher", "/run/k3s",
-	"/var/lib/k0s", "/run/k0s", "/var/snap/microk8s", "/var/lib/kubelet"}
+// rootRuntimes says where container runtimes that run as root keep their images and mount their containers.
+var rootRuntimes = []struct {
+	files    []string // a program or a snap's unit, which shows that the runtime is installed; the scan watches both
+	stores   []string
+	settings string // a file that can move a store, with a setting that movedStore matches
+}{
+	{[]string{"dockerd"}, []string{"/var/lib/docker", "/run/docker"}, "/etc/docker/daemon.json"},
+	{[]string{"podman", "buildah", "crio"}, []string{"/var/lib/containers", "/run/containers"}, "/etc/containers/storage.conf"},
+	{[]string{"containerd"}, []string{"/var/lib/containerd", "/run/containerd", "/var/lib/nerdctl"}, "/etc/containerd/config.toml"},
+	{[]string{"buildkitd"}, []string{"/var/lib/buildkit"}, ""},
+	{[]string{"lxc-start"}, []string{"/var/lib/lxc", "/var/cache/lxc"}, ""},
+	{[]string{"incus"}, []string{"/var/lib/incus"}, ""},
+	{[]string{"lxd", "snap.lxd.daemon.service"}, []string{"/var/lib/lxd", "/var/snap/lxd"}, ""},
+	{[]string{"systemd-nspawn"}, []string{"/var/lib/machines"}, ""},
+	{[]string{"snap.docker.dockerd.service"}, []string{"/var/snap/docker"}, ""},
+	{[]string{"kubelet", "k3s", "rke2", "k0s", "snap.microk8s.daemon-containerd.service"},
+		[]string{"/var/lib/kubelet", "/run/containerd", "/var/lib/rancher", "/run/k3s", "/var/lib/k0s", "/run/k0s", "/var/snap/microk8s"}, ""},
+}
 
 // userStores are the names of directories in which rootless runtimes keep images, wherever the user has put them.
 var userStores = []string{"containers", "docker", "containerd", "overlay", "overlay2", "vfs"}
 
-// storeSettings are the files that can move a root store, with a setting that movedStore matches.
-var (
-	storeSettings = []string{"/etc/docker/daemon.json", "/etc/containers/storage.conf", "/etc/containerd/config.toml"}
-	movedStore    = text.LazyRegexp(`(?m)(?:"(?:data|exec)-root"\s*:|^\s*(?:graphroot|runroot|imagestore|root|state)\s*=)\s*["'](/[^"']*)`)
-)
+var movedStore = text.LazyRegexp(`(?m)(?:"(?:data|exec)-root"\s*:|^\s*(?:graphroot|runroot|imagestore|root|state)\s*=)\s*["'](/[^"']*)`)
 
 func parseMovedStores(settings string) (paths []string) {
 	for _, match := range movedStore().FindAllStringSubmatch(settings, -1) {
@@ -50,17 +61,18 @@ type zone struct {
 type stores struct {
 	ofRoot           []string // with Machine.Root, and with links resolved
 	primary          map[uint32]uint32
-	groupSize        map[uint32]int // has every local group
+	names            map[uint32]statement.Account // has every user with subordinate ids
+	groupSize        map[uint32]int               // has every local group
 	subUIDs, subGIDs idRanges
 }
 
 // findStores locates root's stores. A link or a setting cannot make a store of one of tops, such as /root.
-func (s *scanner) findStores(accounts []system.Account, tops []string) stores {
+func (s *scanner) findStores(ctx context.Context, accounts system.Passwd, tops []string) stores {
 	read := func(path string) string {
 		content, _, _ := s.readLimited(s.path(path)) // without the file, more is reported and nothing is hidden
 		return string(content)
 	}
-	found := stores{primary: map[uint32]uint32{}, groupSize: map[uint32]int{},
+	found := stores{primary: map[uint32]uint32{}, groupSize: map[uint32]int{}, names: map[uint32]statement.Account{},
 		subUIDs: parseIDRanges(read("/etc/subuid")), subGIDs: parseIDRanges(read("/etc/subgid"))}
 	for _, g := range parseGroup(read("/etc/group")) {
 		found.groupSize[g.GID] += len(g.Members)
@@ -70,9 +82,22 @@ func (s *scanner) findStores(accounts []system.Account, tops []string) stores {
 		found.groupSize[a.GID]++
 	}
 
-	paths := slices.Clone(rootStores)
-	for _, file := range storeSettings {
-		paths = append(paths, parseMovedStores(read(file))...)
+	var remote []statement.Account
+	for _, r := range slices.Concat(found.subUIDs, found.subGIDs) {
+		if _, isLocal := accounts.Find(string(r.owner)); !isLocal {
+			remote = append(remote, r.owner)
+		}
+	}
+	inDirectory, _ := system.Getent(s.Platform.Programs.Getent).Accounts(ctx, remote) // without them, more is reported
+	for _, a := range slices.Concat(inDirectory, accounts) {
+		found.names[a.UID] = statement.Account(a.Name)
+	}
+
+	var paths []string
+	for _, runtime := range rootRuntimes {
+		if slices.ContainsFunc(runtime.files, s.isInstalled) {
+			paths = slices.Concat(paths, runtime.stores, parseMovedStores(read(runtime.settings)))
+		}
 	}
 	for _, path := range paths {
 		real, err := s.realPath(path)
@@ -81,6 +106,13 @@ func (s *scanner) findStores(accounts []system.Account, tops []string) stores {
 		}
 	}
 	return found
+}
+
+func (s *scanner) isInstalled(file string) bool {
+	return slices.ContainsFunc(append([]string{"/etc/systemd/system"}, programDirs...), func(dir string) bool {
+		_, err := s.realPath(dir + "/" + file)
+		return err == nil
+	})
 }
 
 // enter updates the zone for a directory, and reports whether the directory must be searched.
@@ -104,7 +136,10 @@ func (s stores) isClosed(path string, info fs.FileInfo) bool {
 	}
 	_, err := unix.Lgetxattr(path, "system.posix_acl_access", nil)
 	hasNoACL := errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP)
-	return hasNoACL && s.isPrimary(a.UID, a.GID) && (a.GID == 0 || s.groupSize[a.GID] <= 1)
+	isOwners := s.isPrimary(a.UID, a.GID) && (a.GID == 0 || s.groupSize[a.GID] <= 1)
+	// With userns-remap, Docker opens its store to its containers' root group, which nobody on the host is in.
+	isRemapped := s.groupSize[a.GID] == 0 && slices.Equal(s.subGIDs.ownersOf(a.GID), []statement.Account{"dockremap"})
+	return hasNoACL && (isOwners || isRemapped)
 }
 
 // isPrimary reports whether gid is a user's primary group. For a user from a directory service, it assumes a group with
@@ -121,19 +156,23 @@ func (s stores) isPrimary(uid, gid uint32) bool {
 func (s stores) givesOtherID(a Access, user uint32) bool {
 	_, isAccount := s.primary[a.UID]
 	_, isGroup := s.groupSize[a.GID]
-	return (a.Mode&unix.S_ISUID != 0 && a.UID != user && (isAccount || !s.subUIDs.has(a.UID))) ||
-		(a.Mode&unix.S_ISGID != 0 && !s.isPrimary(user, a.GID) && (isGroup || !s.subGIDs.has(a.GID)))
+	isUser := func(owner statement.Account) bool { return owner == s.names[user] || string(owner) == fmt.Sprint(user) }
+	return (a.Mode&unix.S_ISUID != 0 && a.UID != user && (isAccount || !slices.ContainsFunc(s.subUIDs.ownersOf(a.UID), isUser))) ||
+		(a.Mode&unix.S_ISGID != 0 && !s.isPrimary(user, a.GID) && (isGroup || !slices.ContainsFunc(s.subGIDs.ownersOf(a.GID), isUser)))
 }
 
 // idRanges are the lines of /etc/subuid or /etc/subgid.
 type idRanges []idRange
 
-type idRange struct{ first, count uint32 }
+type idRange struct {
+	owner        statement.Account // a name or a uid
+	first, count uint32
+}
 
 func parseIDRanges(text string) (ranges idRanges) {
 	for line := range strings.Lines(text) {
-		var r idRange
-		_, numbers, _ := strings.Cut(line, ":")
+		owner, numbers, _ := strings.Cut(line, ":")
+		r := idRange{owner: statement.Account(owner)}
 		if _, err := fmt.Sscanf(numbers, "%d:%d", &r.first, &r.count); err == nil {
 			ranges = append(ranges, r)
 		}
@@ -141,6 +180,11 @@ func parseIDRanges(text string) (ranges idRanges) {
 	return ranges
 }
 
-func (ranges idRanges) has(id uint32) bool {
-	return slices.ContainsFunc(ranges, func(r idRange) bool { return id >= r.first && id-r.first < r.count })
+func (ranges idRanges) ownersOf(id uint32) (owners []statement.Account) {
+	for _, r := range ranges {
+		if id >= r.first && id-r.first < r.count {
+			owners = append(owners, r.owner)
+		}
+	}
+	return owners
 }
