@@ -101,3 +101,44 @@ func TestARoundCoversSSOUsersFromRules10(t *testing.T) {
 		}
 	}
 }
+
+// The list must show the removals that brokers enforce, and no others.
+func TestARemovalIsListedUntilARevisionUndoesItFromRules11(t *testing.T) {
+	eligible := func(names ...policy.Name) edit {
+		return changeRole("db-admin", func(role *policy.Role) { role.Eligible = names })
+	}
+	review := func(review *policy.EligibilityReview) edit {
+		return changeRole("db-admin", func(role *policy.Role) { role.Review = review })
+	}
+	for name, c := range map[string]struct {
+		changes  []edit
+		isListed bool
+	}{
+		"she is pruned, but may be in the group": {[]edit{eligible("corp:dba")}, true},
+		"she is added again":                     {[]edit{eligible("corp:dba"), eligible("alice", "corp:dba")}, false},
+		"the review is dropped and added again": {[]edit{review(nil),
+			review(&policy.EligibilityReview{Every: 30 * day, Within: day, By: []policy.Name{"approvers"}})}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for rules, want := range map[int]bool{10: true, 11: c.isListed} {
+				r := newDirectoryLog(t).underRules(rules)
+				r.revise(func(doc *policy.Document) {
+					eligible("alice", "corp:dba")(doc)
+					alice := doc.People["alice"]
+					alice.Subjects = map[statement.IssuerName]string{"corp": "id-alice"}
+					doc.People["alice"] = alice
+				})
+				r.Add(&event.EligibilityReviewed{Person: "bob",
+					Proof: brokertest.Unsigned(statement.Attestation{Role: "db-admin", People: []statement.Person{"alice"}})})
+				for _, change := range c.changes {
+					r.revise(change)
+				}
+				r.alerts(policy.EligibilityDue)
+				all := slices.Concat(r.detector.Eligibilities("db-admin", r.Now), r.detector.SSOUsers("db-admin", r.Now))
+				if got := len(all) == 1 && all[0].Outcome == Remove; got != want {
+					t.Errorf("rules %d: got %+v, want a removal: %t", rules, all, want)
+				}
+			}
+		})
+	}
+}

@@ -87,12 +87,12 @@ func (d *Detector) updateEligibility() {
 			role.FirstRound = 0
 		}
 
-		for _, person := range eligible {
-			use := lists.GetOrAdd(role.People, person)
-			use.Eligible = cmp.Or(use.Eligible, d.Now)
-		}
 		for person, use := range role.People {
-			if _, is := slices.BinarySearch(eligible, person); !is {
+			_, is := slices.BinarySearch(eligible, person)
+			if d.Rules >= feature.BindingReviews && (written.Review == nil || (is && use.Eligible == 0)) {
+				use.Answer = nil // the state machine has dropped the removal too
+			}
+			if !is {
 				// Keep the answer about a user who may still get the role through an SSO group.
 				if d.Rules < feature.SSOReviews || (use.Eligible != 0 && len(summary.EligibleGroups(d.doc, name, person, d.Now)) == 0) {
 					use.Answer = nil
@@ -100,6 +100,10 @@ func (d *Detector) updateEligibility() {
 				use.Eligible = 0
 				use.Unused = false
 			}
+		}
+		for _, person := range eligible {
+			use := lists.GetOrAdd(role.People, person)
+			use.Eligible = cmp.Or(use.Eligible, d.Now)
 		}
 	}
 }
@@ -140,14 +144,16 @@ func (d *Detector) recommend(role policy.Role, use *use, now statement.Time) Out
 	return Keep
 }
 
-// SSOUsers returns the users who have used a role as members of an SSO group, sorted by name. It leaves the Recommended
-// and Outcome fields empty unless reviewers can answer for these users.
+// SSOUsers returns the users who have used a role as members of an SSO group, or whom a reviewer has removed and who
+// may be in such a group, sorted by name. It leaves the Recommended and Outcome fields empty unless reviewers can answer
+// for these users.
 func (d *Detector) SSOUsers(name statement.RoleName, now statement.Time) (all []Eligibility) {
 	users := cmp.Or(d.Roles[name], &roleUse{}).People
 	for _, user := range lists.SortedKeys(users) {
 		use := users[user]
 		byGroup := use.ByGroup || user.FromDirectory() // older releases did not save ByGroup
-		if !byGroup || use.Grants == 0 || use.Eligible != 0 {
+		isRemoved := use.Answer != nil && !use.Answer.Keep
+		if use.Eligible != 0 || (!isRemoved && (!byGroup || use.Grants == 0)) {
 			continue
 		}
 		groups := summary.EligibleGroups(d.doc, name, user, now)

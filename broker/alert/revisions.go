@@ -51,19 +51,32 @@ func (d *Detector) describeRevision(next *policy.Document) []string {
 	if d.Rules < feature.ReviewedRevisions {
 		return changes
 	}
-	if opened := d.opensRoot(next, false); opened != nil {
+	if opened := d.newWaysToRoot(next); opened != nil {
 		return append([]string{"it affects root without approval (" + summary.Some(opened, ", ") + ")"}, changes...)
 	}
 	return changes
 }
 
+// newWaysToRoot is opensRoot for a revision's alert. Emergency roles count from rules version 11.
+func (d *Detector) newWaysToRoot(next *policy.Document) []string {
+	if ways := d.opensRoot(next, false); ways != nil || d.Rules < feature.WiderRootIsGrave {
+		return ways
+	}
+	return d.opensRoot(next, true)
+}
+
 // opensRoot names the roles and hosts through which the next revision may give anybody root without approval where,
 // when or as they did not have it.
 func (d *Detector) opensRoot(next *policy.Document, withEmergencies bool) (ways []string) {
-	w := policy.Widening{Old: d.doc, Next: next, Now: d.Now, Emergencies: withEmergencies}
+	w := policy.Widening{Old: d.doc, Next: next, Now: d.Now, Emergencies: withEmergencies, Accounts: d.Rules >= feature.WiderRootIsGrave}
 	hosts := maps.Clone(d.Hosts)
 	for name := range next.LabelsByHost() { // a revision can label a host before it enrols
 		lists.GetOrAdd(hosts, name)
+	}
+	for name := range next.Pools { // or relabel a pool that has no hosts yet
+		if _, isOld := d.doc.Pools[name]; isOld && d.Rules >= feature.WiderRootIsGrave {
+			hosts[statement.HostName("pool "+name)] = &host{Pool: name}
+		}
 	}
 	guardedBefore, guardedNext := hostsThatGuardRoot(d.doc), hostsThatGuardRoot(next)
 	for name, h := range hosts {

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 type edit = func(*policy.Document)
@@ -198,5 +199,74 @@ func TestANewSSOIdentityForUnapprovedRootStaysOpen(t *testing.T) {
 		if open := r.open(policy.PolicyChange); len(open) != want {
 			t.Errorf("%s: got %+v, want %d open", user, open, want)
 		}
+	}
+}
+
+func TestWiderEmergencyRootAndAnotherAccountStayOpenFromRules11(t *testing.T) {
+	sandbox := map[string]string{"zone": "sandbox"}
+	poolKey := signtest.Public(signtest.Ed25519("pool"))
+	pool := func(labels map[string]string) edit {
+		return func(doc *policy.Document) {
+			doc.Pools = map[statement.PoolName]policy.Pool{"app": {Names: "app-*", Labels: labels, Networks: []string{"10.0.0.0/8"},
+				Most: 10, Silence: policy.DefaultSilence, Keys: []statement.Key{poolKey}}}
+		}
+	}
+	emergency := func(doc *policy.Document) {
+		doc.V = 5
+		pool(map[string]string{"zone": "production"})(doc)
+		role := doc.Roles["root"]
+		role.Emergency = true
+		role.PlainKey = true
+		role.Active = nil
+		role.Eligible = []policy.Name{"oncall"}
+		role.Hosts = policy.Selector{Labels: sandbox}
+		doc.Roles["emergency-root"] = role
+		doc.Groups["oncall"] = []statement.Person{"alice", "bob"}
+	}
+	onCall := func(users ...statement.Person) edit {
+		return func(doc *policy.Document) { doc.Groups["oncall"] = users }
+	}
+	account := func(user statement.Person) edit {
+		return func(doc *policy.Document) {
+			entry := doc.People[user]
+			entry.Account = "jenkins"
+			doc.People[user] = entry
+		}
+	}
+	one, two := []statement.Person{"dave"}, []statement.Person{"dave", "gwen"}
+	for name, c := range map[string]struct {
+		change  edit
+		signers []statement.Person
+		role    string // the role that the open alert must name; "" if the revision is routine
+	}{
+		"a user joins the eligible group": {onCall("alice", "bob", "erin"), one, "emergency-root"},
+		"a new user is added to it":       {joins("yann", "oncall"), one, "emergency-root"},
+		"the steward adds himself": {changeRole("emergency-root", func(role *policy.Role) {
+			role.Eligible = []policy.Name{"dave", "oncall"}
+		}), one, "emergency-root"},
+		"a host gets the role's label": {func(doc *policy.Document) {
+			doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"db1"}, Labels: sandbox}}
+		}, one, "emergency-root"},
+		"an empty pool gets that label":       {pool(sandbox), two, "emergency-root"},
+		"another account for unapproved root": {account("sre"), two, "instant"},
+		"another account for emergency root":  {account("alice"), two, "emergency-root"},
+
+		"a user leaves the eligible group":  {onCall("alice"), one, ""},
+		"a new user joins another group":    {joins("yann", "engineers"), one, ""},
+		"another account for somebody else": {account("erin"), two, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for rules, role := range map[int]string{10: "", 11: c.role} {
+				r := newLogWithStewards(t, rules, emergency)
+				r.reviseBy(c.change, c.signers...)
+				open := r.open(policy.PolicyChange)
+				if role == "" && len(open) != 0 {
+					t.Errorf("rules %d: got %+v, want a routine alert", rules, open)
+				}
+				if role != "" && (len(open) != 1 || !strings.Contains(open[0].Text, "root without approval (role "+role)) {
+					t.Errorf("rules %d: got %+v, want one open alert that names %s", rules, open, role)
+				}
+			}
+		})
 	}
 }

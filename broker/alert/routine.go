@@ -122,7 +122,7 @@ func (d *Detector) isHarmless(next *policy.Document) bool {
 		}
 	}
 	return policy.IsRoutineFromRules9(d.doc, d.withoutShorterRetention(*next)) &&
-		(d.Rules < feature.ReviewedRevisions || d.opensRoot(next, false) == nil)
+		(d.Rules < feature.ReviewedRevisions || d.newWaysToRoot(next) == nil)
 }
 
 // widensUnapproved reports whether the next revision extends the access that a role gives without approval: to more

@@ -98,3 +98,10 @@ const (
 	OwnAlertDelay      = 10 // removing the other admins does not let a user close their own alert at once
 	SSOReviews         = 10 // an eligibility review covers the users who have used the role through an SSO group
 )
+
+// Features of rules version 11 (release 0.8.0).
+const (
+	BindingReviews   = 11 // brokers refuse a role to a user whom its eligibility review has removed
+	ReturningNames   = 11 // a user name that returns to the policy without any of its old keys loses its TOTP secret
+	WiderRootIsGrave = 11 // a revision is never routine if it widens emergency root, or moves unapproved root to another account
+)

@@ -46,6 +46,7 @@ func (s *State) DigestLater() func() statement.Hash {
 	addIf(len(s.blockedSubjects) > 0, "blocked subjects", subjects)
 	addIf(s.spendings.len() > 0, "spendings", spendings)
 	addIf(len(s.unblockedAt) > 0, "unblocked", maps.Clone(s.unblockedAt))
+	addIf(len(s.rejections) > 0, "rejections", s.sortedRejections())
 
 	return func() statement.Hash {
 		for _, hash := range []laterHash{removed, breakglass, dropped, subjects, spendings} {

@@ -149,6 +149,8 @@ func (s *State) apply(e event.Event, verified policy.Chain) {
 		s.renewals[personRole{e.Person, e.Role}] = broker.Renewal{
 			Person: e.Person, Role: e.Role, Until: e.Until, At: e.At, Reason: bodyOf[statement.Renewal](e.Proof).Reason,
 		}
+	case *event.EligibilityReviewed:
+		s.applyAnswer(bodyOf[statement.Attestation](e.Proof))
 	case *event.FactorEnrolled:
 		s.enrolTOTP(e)
 	case *event.FactorReset:
@@ -348,6 +350,8 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted, next policy.Chain) {
 	s.followRetention(before)
 	s.removeUnlisted(before.Brokers, e)
 	s.dropAnsweredRenewals()
+	s.dropSettledRejections(before)
+	s.resetInheritedTOTP(before)
 	s.dropOldUsage()
 	s.relabelHosts(before)
 

@@ -13,8 +13,7 @@ import (
 // These tests fail if a step of the recipe in broker/event/doc.go was skipped.
 
 // notApplied lists the kinds of events that need no case in State.apply. countSpending applies BudgetSpent.
-var notApplied = []broker.EventKind{"AlertsAcknowledged", "BudgetSpent", "DrillAnnounced", "EligibilityReviewed",
-	"NotifyTested", "RefusalsSummed"}
+var notApplied = []broker.EventKind{"AlertsAcknowledged", "BudgetSpent", "DrillAnnounced", "NotifyTested", "RefusalsSummed"}
 
 func TestEveryKindOfEventIsApplied(t *testing.T) {
 	source, err := os.ReadFile("evolve.go")

@@ -178,6 +178,9 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 	if err != nil {
 		return err
 	}
+	if err := t.state.rejections[personRole{a.Person, a.Role}].check(t.chain.Current()); err != nil {
+		return err
+	}
 	switch {
 	case a.Duration > role.Longest:
 		return broker.Refuse(broker.Denied, "duration-too-long", a.Duration.Std(), role.Longest.Std(), a.Role)

@@ -60,7 +60,7 @@ func (s *State) MayReview(doc *policy.Document, id broker.GrantID, reviewer Sign
 	return open && r.allows(doc, reviewer)
 }
 
-// personRole is the key of State.renewals.
+// personRole is the key of State.renewals and State.rejections.
 type personRole struct {
 	person statement.Person
 	role   statement.RoleName
@@ -150,7 +150,7 @@ func (s *State) dropAnsweredRenewals() {
 	}
 }
 
-// reviewEligibility logs a reviewer's answer. Eligibility changes only when the stewards sign a revision.
+// reviewEligibility logs a reviewer's answer. See rejection for its effect.
 func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proof) error {
 	doc := t.chain.Current()
 	if !doc.ReviewsEligibility(a.Person, a.Role) {
@@ -173,6 +173,7 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 	}
 
 	t.addEvent(&event.EligibilityReviewed{Person: a.Person, Proof: p})
+	t.endRejected(a)
 	return nil
 }
 

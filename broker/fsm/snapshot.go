@@ -49,7 +49,8 @@ type snapshot struct {
 	Subjects  []BlockedSubject    `json:"blocked_subjects,omitempty"`
 	Spendings []spending          `json:"spendings,omitempty"`
 
-	Unblocked map[Holder]statement.Time `json:"unblocked,omitempty"`
+	Unblocked  map[Holder]statement.Time `json:"unblocked,omitempty"`
+	Rejections []rejection               `json:"rejections,omitempty"`
 
 	// History is the output of policy.Save. It replaces Policy in raft's snapshots from rules version 8.
 	History []byte `json:"history,omitempty"`
@@ -75,7 +76,7 @@ func (s *State) Freeze() *Frozen {
 		Entries: s.BreakglassSessions(), Blocked: s.BlockedKeys(), Proposals: slices.Clone(s.proposals), Providers: s.providers,
 		Subjects: s.BlockedSubjects(), Unblocked: maps.Clone(s.unblockedAt), Dropped: slices.Collect(s.dropOrder.values()),
 		Requests: valuesOf(s.requests), Seen: valuesOf(s.outcomes), Factors: valuesOf(s.factors),
-		Spent: valuesOf(s.usage), Former: valuesOf(s.removedHosts),
+		Spent: valuesOf(s.usage), Former: valuesOf(s.removedHosts), Rejections: s.sortedRejections(),
 	}}
 }
 
@@ -217,6 +218,9 @@ func (form snapshot) state(chain policy.Chain) (*State, error) {
 	}
 	for _, r := range form.Renewals {
 		s.renewals[personRole{r.Person, r.Role}] = r
+	}
+	for _, r := range form.Rejections {
+		s.rejections[personRole{r.Person, r.Role}] = r
 	}
 	for _, f := range form.Former {
 		s.putRemovedHost(f)

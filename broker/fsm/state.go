@@ -32,6 +32,7 @@ type State struct {
 	usage        map[usageKey]*usage
 	reviews      map[broker.GrantID]review
 	renewals     map[personRole]broker.Renewal
+	rejections   map[personRole]rejection
 	removedHosts map[statement.Key]*RemovedHost // by the host's identity key
 	droppedHosts map[statement.Key]*droppedHost // by the host's identity key
 	sudoRequests map[statement.AskCode]SudoRequest
@@ -103,6 +104,7 @@ func NewState() *State {
 		usage:        map[usageKey]*usage{},
 		reviews:      map[broker.GrantID]review{},
 		renewals:     map[personRole]broker.Renewal{},
+		rejections:   map[personRole]rejection{},
 		removedHosts: map[statement.Key]*RemovedHost{},
 		sudoRequests: map[statement.AskCode]SudoRequest{},
 		breakglass:   map[statement.Hash]BreakglassSession{},

@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"slices"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -188,6 +191,34 @@ func (s *State) enrolTOTP(e *event.FactorEnrolled) {
 // resetTOTP applies an operator's reset of a user's TOTP. It deletes the user's secret and their count of wrong
 // codes.
 func (s *State) resetTOTP(e *event.FactorReset) { s.putTOTP(&totpState{Person: e.Of, At: e.At}) }
+
+// resetInheritedTOTP deletes the TOTP secret of each name that the new revision brings back without any of its old
+// keys. The name may now be somebody else's, and the former user can still make codes.
+func (s *State) resetInheritedTOTP(before *policy.Document) {
+	for person := range s.factors {
+		_, wasListed := before.People[person]
+		keys := s.chain.Current().People[person].Keys
+		if s.Rules() >= feature.ReturningNames && !wasListed && len(keys) > 0 && !lastUserHeld(s.chain.Until(before.Revision), person, keys) {
+			s.putTOTP(&totpState{Person: person, At: s.now})
+		}
+	}
+}
+
+// lastUserHeld reports whether the last user of a name ever held one of the keys. Earlier users of the name do not count.
+func lastUserHeld(c policy.Chain, name statement.Person, keys []statement.Key) bool {
+	wasFound := false
+	for doc := range c.Versions(1, policy.TopicUser(name)) {
+		entry, isListed := doc.People[name]
+		if wasFound && !isListed {
+			break
+		}
+		if slices.ContainsFunc(entry.Keys, func(key statement.Key) bool { return slices.Contains(keys, key) }) {
+			return true
+		}
+		wasFound = isListed
+	}
+	return false
+}
 
 // recordCodeAttempt records a successful or failed TOTP attempt. A replay of a correct code that was already used
 // counts as neither. Anyone who saw that code could replay it, and must not be able to reset or raise the user's count

@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// EligibilityReview configures periodic reviews of who is eligible for a role. A review alone changes nobody's access.
-// Its results take effect only when the stewards sign a policy revision with them.
+// EligibilityReview configures periodic reviews of who is eligible for a role. Brokers refuse the role to a user whom
+// a reviewer has removed. Hosts go by the policy alone, so stewards also sign a revision with the results.
 type EligibilityReview struct {
 	Every statement.Seconds `json:"every"`
 	// Within is how long reviewers have to answer. After that, SilenceRemoves decides what happens to an unreviewed

@@ -13,6 +13,7 @@ type Widening struct {
 	Now         statement.Time // access that ends before this time is ignored
 	Relabelled  []RelabelledHost
 	Emergencies bool // whether an emergency role counts, although its approvers review each use afterwards
+	Accounts    bool // whether a user's new personal account counts, to which the role's sudo rules would then apply
 }
 
 // RelabelledHost is a host whose labels differ between two revisions.
@@ -78,6 +79,9 @@ func (w Widening) unapproved(doc *Document, role Role) map[Name][]Eligibility {
 // hasNewCredentials reports whether somebody else could act as a user or a workload identity under the next revision.
 func (w Widening) hasNewCredentials(who Name) bool {
 	user := statement.Person(who)
+	if w.Accounts && w.Old.People[user].Account != w.Next.People[user].Account {
+		return true
+	}
 	for issuer, subject := range w.Next.People[user].Subjects {
 		if subject != "" && subject != w.Old.People[user].Subjects[issuer] {
 			return true

@@ -161,6 +161,8 @@ var codes = map[Code]struct {
 	"duration-too-long": {4, "asked longest role",
 		"{asked} is longer than {longest}, the longest that role {role} allows",
 		"request it again with --for {longest}"},
+	"eligibility-removed": {11, "person role by", "{by} removed {person} from role {role} in an access review",
+		`ask a reviewer of the role to run: pim-ssh access eligibility keep {role} {person} --why "…"`},
 	"eligible-elsewhere": {4, "person role host begins", "{person} is not eligible for role {role} on host {host} at {begins}",
 		"pim-ssh roles"},
 	"eligible-for-ever": {4, "person role", "{person}'s eligibility for role {role} has no end date", "pim-ssh roles"},

@@ -61,17 +61,13 @@ func NewQuarterUnder(t testing.TB, rules, hosts, grants int, edit func(*policy.D
 	today := time.Now().UTC().AddDate(0, 0, -1)
 	end := time.Date(today.Year(), today.Month()-(today.Month()-1)%3, 1, 0, 0, 0, 0, time.UTC)
 	start := end.AddDate(0, -3, 0)
-	q := newPeriod(t, rules, statement.TimeOf(start), statement.TimeOf(end), hosts, grants, edit)
+	q := NewPeriod(t, rules, statement.TimeOf(start), statement.TimeOf(end), hosts, grants, edit)
 	q.Name = fmt.Sprintf("%d-Q%d", start.Year(), start.Month()/3+1)
 	return q
 }
 
-// NewPeriod is NewQuarter for any period. The log begins one day before it.
-func NewPeriod(t testing.TB, start, end statement.Time, hosts, grants int, edit func(*policy.Document)) *Quarter {
-	return newPeriod(t, event.Rules, start, end, hosts, grants, edit)
-}
-
-func newPeriod(t testing.TB, rules int, start, end statement.Time, hosts, grants int, edit func(*policy.Document)) *Quarter {
+// NewPeriod is NewQuarter for any period and rules version. The log begins one day before the period.
+func NewPeriod(t testing.TB, rules int, start, end statement.Time, hosts, grants int, edit func(*policy.Document)) *Quarter {
 	q := &Quarter{Start: start, End: end, Dir: t.TempDir(), hostKeys: map[statement.HostName]ssh.Signer{}}
 
 	q.Deployment = brokertest.New(t, func(doc *policy.Document) {

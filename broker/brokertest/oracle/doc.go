@@ -9,5 +9,6 @@
 // requests are unsigned and its policies are Go values, so it cannot call that model.
 //
 // Read policy.go for what one policy allows, then request.go and step.go for the life of a request. rules8.go has what
-// rules version 8 adds about extensions, hooks, blocks and restores.
+// rules version 8 adds about extensions, hooks, blocks and restores, and rules11.go what version 11 adds about eligibility
+// reviews and returning user names.
 package oracle

@@ -2,9 +2,9 @@
 // eligible for a role.
 //
 // Package userview verifies the signatures on the reviewers' decisions. The rest of the list, such as when a user last
-// used the role, comes from the brokers and is unverified. A decision to remove a user changes no access by itself. To
-// apply it, a steward changes the policy with pim-ssh policy prune, or the user is removed from their SSO group in the
-// directory.
+// used the role, comes from the brokers and is unverified. Brokers refuse the role to a removed user at once. For hosts
+// to refuse it too, a steward changes the policy with pim-ssh policy prune, or the user is removed from their SSO group
+// in the directory.
 package eligibility
 
 import (
@@ -31,8 +31,8 @@ import (
 // Command is pim-ssh eligibility.
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "eligibility", Short: "review who should stay eligible for a role",
-		Long: "Run a periodic access review: decide which users should stay eligible for a role. A decision\n" +
-			"changes nobody's access until a steward, who signs the policy, runs pim-ssh policy prune.",
+		Long: "Run a periodic access review: decide which users should stay eligible for a role. Brokers\n" +
+			"refuse the role to a removed user, unless it is an emergency role or an admin role.",
 		Example: `  pim-ssh access eligibility list db-admin
   pim-ssh access eligibility keep db-admin alice --why "still on the database team"`}
 	cmd.AddCommand(&cobra.Command{
@@ -46,7 +46,7 @@ func Command(env *cli.Env) *cobra.Command {
 	},
 		answerCommand(env, alert.Keep, "keep ROLE USER…", "confirm that users should stay eligible for a role",
 			`keep db-admin alice erin --why "still on the database team"`),
-		answerCommand(env, alert.Remove, "remove ROLE USER…", "recommend that users lose their eligibility for a role",
+		answerCommand(env, alert.Remove, "remove ROLE USER…", "take a role away from users",
 			`remove db-admin erin --why "moved to another team"`),
 		answerCommand(env, alert.Open, "accept ROLE", "accept the recommendation for every user who is not yet reviewed",
 			`accept db-admin --why "quarterly access review"`))
@@ -179,7 +179,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		if err := attest(ctx, c, role, people, why); err != nil {
 			return err
 		}
-		explainRemovals(c, all, people[alert.Remove])
+		explainRemovals(c, role, people[alert.Remove])
 		return nil
 	}
 	return cmd
@@ -234,22 +234,21 @@ func batches(users []statement.Person) [][]statement.Person {
 		slices.Chunk(lists.Without(users, listed...), statement.MaxListed))
 }
 
-// explainRemovals says what must still be done before the removed users lose the role.
-func explainRemovals(c *cli.Connection, shown []alert.Eligibility, removed []statement.Person) {
-	var listed []statement.Person
-	for _, e := range shown {
-		switch {
-		case !slices.Contains(removed, e.Person):
-		case len(e.SSOGroups) == 0:
-			listed = append(listed, e.Person)
-			if groups := summary.EligibleGroups(c.Policy(), e.Role, e.Person, c.Clock()); len(groups) > 0 {
-				c.Term.Warn("if %s is in %s, also remove them there in the directory", e.Person, cli.List(groups))
-			}
-		default:
-			c.Term.Warn("%s stays eligible until removed from %s in the directory", e.Person, cli.List(e.SSOGroups))
+// explainRemovals says what a removal has done, and what is left to do in the policy and the directory.
+func explainRemovals(c *cli.Connection, name statement.RoleName, removed []statement.Person) {
+	switch role := c.Policy().Roles[name]; {
+	case len(removed) == 0:
+	case role.Emergency || role.Admin != "":
+		c.Term.Warn("brokers still grant %s to %s, because it is an emergency role or an admin role", name, cli.List(removed))
+	default:
+		c.Term.Info("brokers with rules version %d or later now refuse %s to %s", feature.BindingReviews, name, cli.List(removed))
+	}
+	for _, user := range removed {
+		if groups := summary.EligibleGroups(c.Policy(), name, user, c.Clock()); len(groups) > 0 {
+			c.Term.Warn("if %s is in %s, also remove them there in the directory", user, cli.List(groups))
 		}
 	}
-	if len(listed) > 0 && !c.JSON() {
-		c.Term.Info("these users stay eligible until a steward runs pim-ssh policy prune: %s", cli.List(listed))
+	if slices.ContainsFunc(removed, func(user statement.Person) bool { return c.Policy().Eligible(user, name) }) {
+		c.Term.Info("to remove them from the policy, ask a steward to run: pim-ssh policy prune")
 	}
 }

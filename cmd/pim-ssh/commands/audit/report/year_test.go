@@ -41,7 +41,8 @@ func newYear(t *testing.T) *year {
 	y := &year{since: statement.TimeOf(until.AddDate(-1, 0, 0)), until: statement.TimeOf(until),
 		provider: brokertest.NewProvider(t, "corp"), figures: map[string]int{}, users: map[statement.Person]bool{}}
 	y.detector = alert.New(policyfile.DifferenceForAlert)
-	y.Quarter = logtest.NewPeriod(t, y.since.Add(-40*statement.Day), y.until.Add(5*statement.Day), 2, 0, y.firstPolicy)
+	const rules = 10 // the last under which brokers grant a role to a user whom its review has removed
+	y.Quarter = logtest.NewPeriod(t, rules, y.since.Add(-40*statement.Day), y.until.Add(5*statement.Day), 2, 0, y.firstPolicy)
 	return y
 }
 
