@@ -134,7 +134,11 @@ func (s *archiveStory) follow(heading string) {
 	}
 	for _, m := range commands {
 		if words, isOurs := strings.CutPrefix(m[2], "pim-ssh "); isOurs {
-			s.want(map[string]*cliUser{"dave": s.dave, "frank": s.frank}[m[1]], 0, words,
+			code := 0
+			if strings.Contains(words, "--without-archive") || strings.HasPrefix(words, "audit grants") { // no host reports here
+				code = 8
+			}
+			s.want(map[string]*cliUser{"dave": s.dave, "frank": s.frank}[m[1]], code, words,
 				regexp.MustCompile(`\S.*`).FindAllString(m[3], -1)...)
 		} else if out, err := exec.Command("sh", "-c", m[2]).CombinedOutput(); err != nil && filepath.IsAbs(s.place) {
 			s.t.Errorf("the guide's command %q failed: %v\n%s", m[2], err, out)
@@ -213,9 +217,9 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	s := newArchiveStory(t, t.TempDir())
 	old, young, since := s.archiveTwice()
 
-	s.want(s.frank, 0, "evidence -o old "+old)
-	s.want(s.frank, 0, "evidence verify old --deployment "+s.deployment.Chain.Deployment().String(), old[:9])
-	s.want(s.frank, 0, "report -o report.html")
+	s.want(s.frank, 8, "evidence -o old "+old)
+	s.want(s.frank, 8, "evidence verify old --deployment "+s.deployment.Chain.Deployment().String(), old[:9])
+	s.want(s.frank, 8, "report -o report.html")
 	if page, err := os.ReadFile(s.frank.file("report.html")); err != nil || !strings.Contains(string(page), old[:9]) {
 		t.Errorf("the report lacks %s: %v", old, err)
 	}
@@ -227,8 +231,8 @@ func TestTheGuideToTheArchive(t *testing.T) {
 		return err == nil && len(left) == 0
 	})
 	copied := " --dir " + filepath.Join(s.brokers["b2"].dir, "record")
-	s.want(s.frank, 0, "audit verify"+copied, "record: verified: ")
-	s.want(s.frank, 0, "audit grants"+copied, old[:9], young[:9])
+	s.want(s.frank, 8, "audit verify"+copied, "record: verified: ")
+	s.want(s.frank, 8, "audit grants"+copied, old[:9], young[:9])
 
 	move := func(from, to string) { s.must(os.Rename(filepath.Join(s.place, from), filepath.Join(s.place, to))) }
 	move("tile/entries/000.gz", "aside")
@@ -252,8 +256,8 @@ func TestTheGuideToTheArchive(t *testing.T) {
 
 	away := " --archive " + filepath.Join(s.place, "unmounted")
 	s.want(s.frank, 0, "audit export --person erin --host web1 --since "+since+away, "/bin/echo")
-	s.want(s.frank, 0, "audit show "+young+away, "verified from event 512 on")
-	s.want(s.frank, 0, "audit show -o json "+young, `"from":512}`)
+	s.want(s.frank, 8, "audit show "+young+away, "verified from event 512 on")
+	s.want(s.frank, 8, "audit show -o json "+young, `"from":512}`)
 	for _, command := range []string{"audit list", "audit export --format csv", "audit show " + old, "play --list " + old, "report"} {
 		if out, talk, code := s.frank.run(strings.Fields(command + away)...); code != 1 || out != "" || !strings.Contains(talk, "only in the archive") {
 			t.Errorf("pim-ssh %s without the archive: exit %d\n%s%s", command, code, out, talk)

@@ -139,7 +139,9 @@ func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
 	shown := dave.timed(fmt.Sprint(len(enrolled), " hosts now"), "show", string(id))
 	verified := dave.timed("by every known host", "show", string(id), "--verify-hosts")
 	id, _ = r.openByLabel()
-	command := dave.timed(fmt.Sprintf("no confirmation yet from %d more hosts", len(enrolled)-20), "revoke", string(id))
+	began := time.Now()
+	dave.says(5, fmt.Sprintf("no confirmation yet from %d more hosts", len(enrolled)-20), "revoke", string(id))
+	command := time.Since(began)
 	return map[string]float64{"opened-ms": milliseconds(opened), "revoked-ms": milliseconds(revoked),
 		"reported-s": reporting.whole.Seconds(), "meanwhile-p50-ms": reporting.ms(50), "meanwhile-p99-ms": reporting.ms(99),
 		"idle-p50-ms": idle.ms(50), "show-s": shown.Seconds(), "show-verified-s": verified.Seconds(),

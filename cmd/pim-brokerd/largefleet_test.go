@@ -59,9 +59,9 @@ func TestCommandsInALargeFleet(t *testing.T) {
 	dave.says(0, `50 hosts now: h000000`, "show", id)
 
 	auditor := r.joinedUser("frank")
-	auditor.says(0, "h000007", "audit", "grants", "--user", "alice")
+	auditor.says(8, "h000007", "audit", "grants", "--user", "alice")
 	auditor.hasSaved(1)
-	auditor.mustRun(0, "audit", "show", id)
+	auditor.mustRun(8, "audit", "show", id)
 	auditor.hasSaved(size)
 	if hoststore.ReadProgress(auditor.stateDir()).Position.Index == 0 {
 		t.Error("the whole list was saved without its position, so the next command would verify it again")

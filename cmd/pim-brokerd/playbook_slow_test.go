@@ -17,7 +17,7 @@ func (p *playbookFleet) wantRuns(runs int) {
 		SudoRuns int `json:"sudo_runs"`
 	}
 	out, talk, code := p.joinedUser("frank").run("audit", "grants", "--person", "alice", "--host", "w00001", "-o", "json")
-	if code != 0 {
+	if code != 0 && code != 8 { // the grant is still open
 		p.t.Fatalf("exit %d\n%s%s", code, out, talk)
 	}
 	if err := json.Unmarshal([]byte(out), &found); err != nil || found.SudoRuns != runs {

@@ -188,7 +188,7 @@ func (s *agedLab) request(b *testing.B) readings {
 func (s *agedLab) approval(b *testing.B) readings {
 	id := s.ask(b, "alice", agedTarget, "1h")
 	r := s.measureAs(b, "bob", "pim-ssh", "approve", "--yes", id)
-	s.pim(b, "alice", "return", grantOf(id)).Want(b, 0)
+	s.pim(b, "alice", "return", grantOf(id)).Ended(b)
 	return r
 }
 

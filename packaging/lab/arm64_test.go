@@ -67,7 +67,7 @@ func TestPlatformArm64(t *testing.T) {
 		s.awaitRunning(t, "db1", sleeper)
 	}
 
-	s.pim(t, "dave", "revoke", id).Want(t, 0)
+	s.pim(t, "dave", "revoke", id).Ended(t)
 	for _, sleeper := range sleepers {
 		s.awaitGone(t, sleeper)
 	}

@@ -22,11 +22,11 @@ func TestWhoWasRootAndWhatDidTheyDo(t *testing.T) {
 	s.awaitSuccess(t, "db1", "root", "test -e /run/pim-ssh/sudoers.d/"+id) // and no run, which would be counted
 	s.As(t, "alice", "ssh", "root@db1", "true").Want(t, 0)
 	s.ExecAs(t, "db1", "alice", "sudo", "-n", "/usr/bin/id", "-un").Want(t, 0)
-	s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 0)
+	s.pim(t, "dave", "revoke", id, "--why", "enough").Ended(t)
 
 	ask := func(more ...string) string {
 		words := append([]string{"audit", "grants", "--host", "db1", "--role", "root", "--since", "1h"}, more...)
-		return strings.Join(strings.Fields(s.pim(t, "frank", words...).Want(t, 0).Out), " ")
+		return strings.Join(strings.Fields(s.pim(t, "frank", words...).Answered(t).Out), " ")
 	}
 	wait.Within(t, "the line to count the login and the command", time.Minute, func() bool {
 		return strings.HasSuffix(ask(), ": enough 1 login, 1 sudo run; ran: /usr/bin/id -un")

@@ -48,7 +48,7 @@ func BenchmarkRevoke(b *testing.B) {
 		}
 		s.awaitEscapesGone(b)
 		floor = append(floor, time.Since(killed))
-		s.pim(b, "alice", "return", id).Want(b, 0)
+		s.pim(b, "alice", "return", id).Ended(b)
 	}
 	report(b, "revoke", took, floor)
 }

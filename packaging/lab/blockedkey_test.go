@@ -157,7 +157,7 @@ func (s *stolenKey) nextGrant(t *testing.T) {
 			func() bool { return s.ssh(t, "bob", host, "sudo -n id -un").Out == "root\n" })
 		s.root(t, host, "test ! -e /tmp/rooted")
 	}
-	s.pim(t, "bob", "return", id).Want(t, 0)
+	s.pim(t, "bob", "return", id).Ended(t)
 }
 
 func (s *stolenKey) damage(t *testing.T) {

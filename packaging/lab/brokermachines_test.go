@@ -32,7 +32,7 @@ func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
 		"Admin roles": func(t *testing.T, follow func()) {
 			follow()
 			r.pim(t, "frank", "audit", "verify").Want(t, 0)
-			r.pim(t, "frank", "cancel", "--yes", r.values["r-7k2mq"]).Want(t, 0)
+			r.pim(t, "frank", "cancel", "--yes", r.values["r-7k2mq"]).Ended(t)
 		},
 		"Put the brokers' machines under grants": func(t *testing.T, follow func()) {
 			window := r.ask(t, "dave", "operator", "1h")
@@ -41,8 +41,8 @@ func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
 			r.typeCommand(t, guideCommand{prompt: "dave$", line: "pim-ssh host list", shows: []string{"b1 tier=broker … enforcing … ready"}})
 			grant := r.grant(t, "dave", "broker-admin@b1", "10m", "bob")
 			r.typeCommand(t, guideCommand{prompt: "dave$", line: "ssh root@b1 systemctl is-active pim-brokerd"})
-			r.pim(t, "dave", "cancel", "--yes", grant).Want(t, 0)
-			r.pim(t, "dave", "cancel", "--yes", window).Want(t, 0)
+			r.pim(t, "dave", "cancel", "--yes", grant).Ended(t)
+			r.pim(t, "dave", "cancel", "--yes", window).Ended(t)
 		},
 		"When all brokers are down": func(t *testing.T, _ func()) {
 			r.Exec(t, "desk", "sh", "-ec", `mkdir -p /media/usb /media/usb2

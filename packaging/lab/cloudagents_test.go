@@ -55,7 +55,7 @@ func (r *guideReader) turnOnTailscaleSSH(t *testing.T) {
 
 	grant := r.grant(t, "alice", "root@web1", "10m", "bob", "carol")
 	r.awaitSuccess(t, "web1", "alice", "sudo -n tailscale set --ssh")
-	r.pim(t, "alice", "cancel", grant).Want(t, 0)
+	r.pim(t, "alice", "cancel", grant).Ended(t)
 	wait.Within(t, "an alert about Tailscale SSH", timeout, func() bool {
 		alerts := r.pim(t, "frank", "alerts", "-o", "json").Out
 		return regexp.MustCompile(`"rule":"standing_privilege".*tailscale-ssh`).MatchString(alerts)
@@ -96,7 +96,7 @@ func (r *guideReader) followAgentHints(t *testing.T) {
 	}
 	grant := r.grant(t, "alice", "root@web1", "10m", "bob", "carol")
 	r.awaitSuccess(t, "web1", "alice", "sudo -n true")
-	r.pim(t, "alice", "cancel", grant).Want(t, 0)
+	r.pim(t, "alice", "cancel", grant).Ended(t)
 
 	var accepted []string
 	for _, m := range regexp.MustCompile(`accept: \[("cloud_agent .*")\]`).FindAllStringSubmatch(enforced, -1) {

@@ -183,7 +183,7 @@ func (s directoryLab) member(t *testing.T) {
 		t.Errorf("in her own account: %q\n%s", got.Out, got.Err)
 	}
 	s.wantNoAccess(t, "yann", "db1", "postgres")
-	s.pim(t, "zoe", "return", grantOf(id)).Want(t, 0)
+	s.pim(t, "zoe", "return", grantOf(id)).Ended(t)
 	s.wantNoAccess(t, "zoe", "db1", "postgres")
 }
 
@@ -194,7 +194,7 @@ func (s directoryLab) joiner(t *testing.T) {
 	id := s.ask(t, "victor", "root@db1", "20m")
 	wantSaid(t, s.pim(t, "carol", "approve", "--yes", id).Want(t, 0), ", with MFA")
 	s.awaitLogin(t, "victor", "root@db1")
-	s.pim(t, "victor", "return", grantOf(id)).Want(t, 0)
+	s.pim(t, "victor", "return", grantOf(id)).Ended(t)
 	wantSaid(t, s.pim(t, "victor", "whoami").Want(t, 0), "policy revision 1,")
 	wantSaid(t, s.tryRequest(t, "zoe", "root@db1").Want(t, 3), "requires an SSO login with MFA")
 }
@@ -208,7 +208,7 @@ func (s directoryLab) approverAndAuditor(t *testing.T) {
 	}
 	wantSaid(t, s.pim(t, "xavier", "approve", "--yes", id).Want(t, 0), "a compromised corp could obtain this role alone")
 	s.awaitLogin(t, "zoe", "deploy@web1")
-	s.pim(t, "zoe", "return", grantOf(id)).Want(t, 0)
+	s.pim(t, "zoe", "return", grantOf(id)).Ended(t)
 	wait.Within(t, "xavier's approval in what wanda reads", timeout, func() bool {
 		return strings.Contains(s.pim(t, "wanda", "audit", "list").Want(t, 0).Out, "xavier@corp")
 	})
@@ -244,7 +244,7 @@ func (s directoryLab) spellings(t *testing.T) {
 	s.awaitSuccess(t, "db1", "root", "journalctl -q -o cat -u pim-hostd | grep -q 'account refused.*"+id+"'")
 	s.awaitLogin(t, "victor", "postgres@db1")
 	s.ExecAs(t, "db1", "postgres", "sudo", "-n", "systemctl", "restart", "postgresql").Want(t, 1)
-	s.pim(t, "victor", "return", id).Want(t, 0)
+	s.pim(t, "victor", "return", id).Ended(t)
 	s.change(t, "account", "victor", "victor")
 }
 
@@ -263,7 +263,7 @@ func (s directoryLab) ownAccount(t *testing.T) {
 			return s.ssh(t, "zoe", own, "sudo -n -u "+way.account+" id -un").Out == way.account+"\n"
 		})
 		s.ssh(t, "zoe", "yann@"+way.host, "true").Want(t, 255)
-		s.pim(t, "zoe", "return", id).Want(t, 0)
+		s.pim(t, "zoe", "return", id).Ended(t)
 		s.ssh(t, "zoe", own, "true").Want(t, 255)
 	}
 	s.Exec(t, "db1", "grep", "-q", "^zoe:", "/etc/passwd").Want(t, 1)
@@ -285,7 +285,7 @@ func (s directoryLab) listedKeysOnly(t *testing.T) {
 	})
 	id := s.grant(t, "zoe", "db-admin@db1", "20m", "carol")
 	s.awaitLogin(t, "zoe", "zoe@db1")
-	s.pim(t, "zoe", "return", id).Want(t, 0)
+	s.pim(t, "zoe", "return", id).Ended(t)
 	s.revise(t, line, "")
 	awaitPassword()
 }
@@ -300,7 +300,7 @@ func (s directoryLab) rotation(t *testing.T) {
 	s.login(t, "victor", "--fresh")
 	id := s.grant(t, "victor", "db-admin@db1", "20m", "carol")
 	s.awaitLogin(t, "victor", "postgres@db1") // this shows that the broker and the host have replaced the old key
-	s.pim(t, "victor", "return", id).Want(t, 0)
+	s.pim(t, "victor", "return", id).Ended(t)
 	wantSaid(t, s.tryRequest(t, "zoe", "web-deploy@web1").Want(t, 3), "pim-ssh login")
 
 	s.ssh(t, "zoe", "postgres@db1", "true").Want(t, 0)
@@ -348,7 +348,7 @@ func (s directoryLab) providerDown(t *testing.T) {
 	s.awaitSuccess(t, "db1", "zoe", "sudo -n -u postgres true")
 	id := s.grant(t, "alice", "db-admin@db1", "20m", "carol")
 	s.awaitLogin(t, "alice", "postgres@db1")
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 
 	s.Start(t, "idp")
 	s.awaitLogin(t, "victor", "postgres@db1")
@@ -394,7 +394,7 @@ func (s directoryLab) crowd(t *testing.T) {
 	if standingAfter != standing {
 		t.Errorf("the standing privileges were\n%sand are\n%s", standing, standingAfter)
 	}
-	s.pim(t, "wanda", "return", id).Want(t, 0)
+	s.pim(t, "wanda", "return", id).Ended(t)
 }
 
 func (s directoryLab) leaver(t *testing.T) {

@@ -69,7 +69,7 @@ func TestPlatformWithoutEd25519(t *testing.T) {
 	// The grant from before goes on, with a new key.
 	s.awaitLogin(t)
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 
 	// The host enrols again with an ECDSA identity. Then it follows the broker and reports, as before.
 	s.pim(t, "dave", "host", "remove", "db1", "--why", "an ECDSA identity", "--yes").Want(t, 0)
@@ -85,7 +85,7 @@ func TestPlatformWithoutEd25519(t *testing.T) {
 	s.ssh(t, "alice", "postgres@db1", "setsid -f sleep 7601 >/dev/null 2>&1").Want(t, 0)
 	s.ssh(t, "alice", "alice@db1", "sudo -n systemctl restart postgresql").Want(t, 0)
 	s.awaitOutput(t, "systemctl restart postgresql", "bob", "show", id)
-	s.pim(t, "dave", "revoke", id).Want(t, 0)
+	s.pim(t, "dave", "revoke", id).Ended(t)
 	s.awaitGone(t, "sleep 7601")
 	s.root(t, "pim-hostd doctor")
 	s.root(t, "for user in postgres breakglass; do sshd -T -C user=$user >/tmp/settings; "+

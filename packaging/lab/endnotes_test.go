@@ -90,8 +90,8 @@ func (s fullLab) clientIsReportedEverywhere(t *testing.T) {
 	wantWords(t, s.end(t, grant), "db1: "+note)
 	s.awaitOutput(t, "db1: "+note, "alice", "show", grant).Want(t, 0)
 	s.awaitOutput(t, `"work_left":["db1"]`, "alice", "show", grant, "--json").Want(t, 0)
-	s.awaitOutput(t, note, "frank", "audit", "show", grant).Want(t, 0)
-	s.awaitOutput(t, "work may continue unrecorded on db1", "frank", "audit", "grants").Want(t, 0)
+	s.awaitOutput(t, note, "frank", "audit", "show", grant).Answered(t)
+	s.awaitOutput(t, "work may continue unrecorded on db1", "frank", "audit", "grants").Answered(t)
 	played := s.awaitOutput(t, "verified: ", "frank", "audit", "play", grant, "--identity", "recordings.key", "--text")
 	wantWords(t, played.Want(t, 0).Err, "note: db1 reports: "+note)
 }

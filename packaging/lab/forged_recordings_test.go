@@ -58,7 +58,7 @@ func TestForgedRecordings(t *testing.T) {
 	shell.Type(t, "exit")
 	shell.Wait(t, timeout).Want(t, 0)
 	s.ssh(t, "alice", "root@db1", "echo secret-command").Want(t, 0)
-	s.pim(t, "alice", "return", s.grant).Want(t, 0)
+	s.pim(t, "alice", "return", s.grant).Ended(t)
 	s.awaitPlayed(t, s.grant, 0, verifiedVerdict+"2 recordings")
 	s.KillMachine(t, "db1") // a late report would make the forger's record shorter than the broker's
 	s.steal(t)

@@ -276,7 +276,7 @@ func (s fullLab) unixGroup(t *testing.T) {
 	if got := s.ssh(t, "erin", "erin@web1", "id -Gn").Want(t, 0); strings.Contains(got.Out, "www-data") {
 		t.Errorf("erin has %s", got.Out)
 	}
-	s.pim(t, "alice", "return", grant).Want(t, 0)
+	s.pim(t, "alice", "return", grant).Ended(t)
 	wait.Within(t, "alice out of www-data", timeout, func() bool {
 		return !has() && s.ssh(t, "alice", "alice@web1", "true").Code == 0
 	})

@@ -193,7 +193,8 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 		if strings.HasPrefix(c.line, "ssh ") && strings.Contains(got.Out, "port 22: Connection refused") {
 			return false // a new policy makes the host reload sshd
 		}
-		return !readOnlyCommand.MatchString(c.line) || (got.Code == 0 && len(missing) == 0)
+		hasAnswered := got.Code == 0 || got.Code == labtest.ExitIncomplete
+		return !readOnlyCommand.MatchString(c.line) || (hasAnswered && len(missing) == 0)
 	})
 	t.Logf("%s %s\n%s", c.prompt, c.line, got.Out)
 	r.output = got.Out
@@ -203,7 +204,7 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 	case c.fails:
 		got.Refused(t)
 	default:
-		got.Want(t, 0)
+		got.Answered(t) // the tests cut off hosts and restore brokers between the steps of a guide
 	}
 	for _, line := range missing {
 		t.Errorf("%s %s does not print: %s", c.prompt, c.line, line)

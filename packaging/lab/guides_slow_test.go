@@ -75,7 +75,7 @@ func (r *guideReader) addUsers(t *testing.T, users ...string) {
 // followDailyGuides follows the guides for using and auditing a deployment, for break-glass and for a bastion.
 func (r *guideReader) followDailyGuides(t *testing.T, debs map[string]string) {
 	t.Helper()
-	r.pim(t, "alice", "cancel", r.values["r-7k2mq"]).Want(t, 0)
+	r.pim(t, "alice", "cancel", r.values["r-7k2mq"]).Ended(t)
 	// These guides also have users who join with the signed policy file, and sign with whatever is in their ssh-agent.
 	r.pim(t, "dave", "policy", "chain", "--out", "chain").Want(t, 0)
 	r.carry(t, "chain", "alice$")
@@ -229,7 +229,7 @@ func (r *guideReader) followBastion(t *testing.T, debs map[string]string) {
 			const tunnel = "PIM_SSH_BROKER=localhost:7443"
 			session := r.Begin(t, "alice", "env", tunnel, "ssh", "-t", "postgres@db1", "echo logged in; exec cat")
 			session.Expect(t, "logged in", time.Minute)
-			r.As(t, "alice", "env", tunnel, "pim-ssh", "cancel", grant).Want(t, 0)
+			r.As(t, "alice", "env", tunnel, "pim-ssh", "cancel", grant).Ended(t)
 			session.Wait(t, time.Minute)
 		},
 	})

@@ -56,7 +56,7 @@ func (s fullLab) endAheadOfRuns(t *testing.T) {
 	folders := 0
 	if !wait.Poll(time.Minute, func() bool { // a broker signs its checkpoint a moment after it logs the second end
 		folders++
-		said = s.pim(t, "frank", "evidence", grant, "-o", fmt.Sprint("cut-off-", folders)).Want(t, 0).Err
+		said = s.pim(t, "frank", "evidence", grant, "-o", fmt.Sprint("cut-off-", folders)).Answered(t).Err
 		return !strings.Contains(said, "may arrive")
 	}) {
 		t.Errorf("evidence still warns:\n%s", said)
@@ -101,12 +101,12 @@ func (s fullLab) runsPastTheBudget(t *testing.T, grant string) {
 	wait.Within(t, "the run in the journal", time.Minute, func() bool {
 		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), "/usr/bin/true hidden-1")
 	})
-	s.pim(t, "dave", "revoke", grant).Want(t, 0)
+	s.pim(t, "dave", "revoke", grant).Ended(t)
 	s.awaitReport(t, "db1", "the end", time.Minute, statement.GrantEnded, func(r statement.Report) bool { return r.Grant == grant })
 	if alerts := s.pim(t, "dave", "alerts", "-o", "json").Want(t, 0).Out; !strings.Contains(alerts, `"rule":"daily_budget"`) {
 		t.Errorf("operators are not told:\n%s", alerts)
 	}
 	wait.Within(t, "audit grants to say so", time.Minute, func() bool {
-		return strings.Contains(s.pim(t, "frank", "audit", "grants").Want(t, 0).Out, "only counted, not itemised")
+		return strings.Contains(s.pim(t, "frank", "audit", "grants").Answered(t).Out, "only counted, not itemised")
 	})
 }

@@ -58,7 +58,7 @@ func (s fullLab) sealedLog(t testing.TB) (kept, uncompressed float64) {
 	events := len(s.log(t))
 	bundles := (events + audit.Width - 1) / audit.Width
 	for ; events < bundles*audit.Width; events += 2 {
-		s.pim(t, "alice", "cancel", s.ask(t, "alice", "db-admin@db1", "1h")).Want(t, 0)
+		s.pim(t, "alice", "cancel", s.ask(t, "alice", "db-admin@db1", "1h")).Ended(t)
 	}
 	for n := range bundles {
 		bundle := fmt.Sprintf("%s/events/%03d.gz", dir, n)

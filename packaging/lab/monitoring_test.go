@@ -50,7 +50,7 @@ func TestPrometheusAndTheJournal(t *testing.T) {
 		t.Errorf("the URL of the systemd credential was not tried:\n%s", got)
 	}
 
-	s.pim(t, "alice", "return", grant).Want(t, 0)
+	s.pim(t, "alice", "return", grant).Ended(t)
 	for machine, story := range map[string]string{
 		"b2":  "alice requests root.*bob approved.*carol approved.*alice may use root.*ends the grant early.*db1 ended",
 		"db1": "grant open.*session opened.*sudo ran",

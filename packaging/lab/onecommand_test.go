@@ -198,10 +198,11 @@ func (s commandLab) exitCodes(t *testing.T) {
 	s.awaitOutput(t, `"exit":3`, "frank", "audit", "list", "--json")
 
 	wantPrinted(t, s.run(t, "kill -KILL $PPID").Want(t, 255), "may have run")
-	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Want(t, 0)
+	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Ended(t)
 	wantPrinted(t, s.run(t, counted("refused"), "--json").Want(t, 125), "no JSON")
 	s.As(t, "alice", runLine("quick", "root", counted("refused"))...).Want(t, 125)
 	s.As(t, "mallory", runLine("quick", "postgres", counted("refused"))...).Want(t, 125)
+	s.desk(t, "echo new | pim-ssh run postgres@db1 --role quick --why test -- '"+counted("refused")+"'").Want(t, 125)
 	s.wantRuns(t, "refused", 0)
 	s.wantNothingLeft(t)
 }
@@ -275,7 +276,7 @@ func (s commandLab) startupFiles(t *testing.T) {
 	// As a control, check that the same files do run in an ordinary login.
 	shell := s.grant(t, "alice", "shell@db1", "5m")
 	s.ssh(t, "alice", "postgres@db1", "true").Want(t, 0)
-	s.pim(t, "alice", "cancel", shell).Want(t, 0)
+	s.pim(t, "alice", "cancel", shell).Ended(t)
 	s.host(t, "test -s /tmp/count-startup")
 }
 
@@ -285,14 +286,14 @@ func (s commandLab) sudoFrom(t *testing.T) {
 		grant := s.grant(t, "alice", "quick@db1", "5m")
 		s.ssh(t, "alice", "postgres@db1", sudo).Want(t, 0)
 		s.run(t, sudo).Want(t, 1)
-		s.pim(t, "alice", "cancel", grant).Want(t, 0)
+		s.pim(t, "alice", "cancel", grant).Ended(t)
 	})
 	t.Run("another session gets no sudo from a command's grant", func(t *testing.T) {
 		s.hold(t, "true")
 		s.desk(t, "echo start | ssh"+ownSSH+"postgres@db1 true").Want(t, 0)
 		grant := s.grant(t, "alice", "shell@db1", "5m")
 		s.ssh(t, "alice", "postgres@db1", sudo).Want(t, 1)
-		s.pim(t, "alice", "cancel", grant).Want(t, 0)
+		s.pim(t, "alice", "cancel", grant).Ended(t)
 	})
 }
 
@@ -354,7 +355,7 @@ func (s commandLab) resuming(t *testing.T) {
 		t.Errorf("open requests: %q, want two", others)
 	}
 	for _, id := range others {
-		s.pim(t, "alice", "cancel", id).Want(t, 0)
+		s.pim(t, "alice", "cancel", id).Ended(t)
 	}
 }
 
@@ -370,7 +371,7 @@ func (s commandLab) killedRun(t *testing.T) {
 	s.awaitRunning(t, "db1", "sleep 7802")
 	kill()
 	wantPrinted(t, s.As(t, "alice", line...).Want(t, 255), "runs only once")
-	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Want(t, 0) // the second call has left the command running
+	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Ended(t) // the second call has left the command running
 	s.awaitGone(t, "sleep 7802")
 	s.wantRuns(t, "killed", 1)
 
@@ -384,7 +385,7 @@ func (s commandLab) killedRun(t *testing.T) {
 	for range 2 {
 		wantPrinted(t, s.As(t, "alice", line...).Want(t, 255), "may have run")
 	}
-	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Want(t, 0)
+	s.pim(t, "alice", "cancel", s.onlyOpenRequest(t)).Ended(t)
 	s.wantNothingLeft(t)
 }
 

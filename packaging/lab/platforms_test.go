@@ -140,7 +140,7 @@ func (s platformLab) story(t *testing.T) {
 	s.awaitRunning(t, "db1", "sleep 7501")
 	s.awaitRunning(t, "db1", "sleep 7502")
 
-	s.pim(t, "dave", "revoke", id).Want(t, 0)
+	s.pim(t, "dave", "revoke", id).Ended(t)
 	s.awaitGone(t, "sleep 7501")
 	s.awaitGone(t, "sleep 7502")
 	s.wantNoAccess(t, "alice", "db1", "postgres")
@@ -150,7 +150,7 @@ func (s platformLab) story(t *testing.T) {
 	s.KillMachine(t, "db1")
 	s.Start(t, "db1")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 	s.awaitSuccess(t, "db1", "alice", "! sudo -n -u postgres true")
 	s.awaitOutput(t, "ready", "dave", "host", "list")
 	s.root(t, "pim-hostd doctor")
@@ -173,7 +173,7 @@ func (s platformLab) upgrade(t *testing.T) {
 	s.wantNoAccess(t, "erin", "db1", "root")
 	s.awaitRunning(t, "db1", "sleep 7503")
 	s.awaitRunning(t, "db1", "sleep 7504")
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 	s.awaitGone(t, "sleep 7503")
 	s.awaitGone(t, "sleep 7504")
 }

@@ -41,7 +41,7 @@ func (p probedHost) loginAfterAnOutage(t *testing.T) {
 	grant, said := p.request(t)
 	t.Logf("request said: %s", said)
 	p.try(t, "logins").Want(t, 0)
-	p.pim(t, p.user, "return", grant).Want(t, 0)
+	p.pim(t, p.user, "return", grant).Ended(t)
 }
 
 // endBehindSudoRuns queues more sudo reports than brokers accept in a minute. It checks that the host confirms a
@@ -58,7 +58,7 @@ func (p probedHost) endBehindSudoRuns(t *testing.T) {
 		return kB / 1000
 	}
 	wait.Within(t, "the host's burst used up", 3*timeout, func() bool { return waiting() < 2500 })
-	revoked := p.pim(t, "dave", "revoke", grant).Want(t, 0)
+	revoked := p.pim(t, "dave", "revoke", grant).Ended(t)
 	left := waiting()
 	t.Logf("revoke took %v, and %d kB of reports still wait", revoked.Took, left)
 	if strings.Contains(revoked.Out+revoked.Err, "0 of 1") || left < 600 {

@@ -36,7 +36,7 @@ func TestRecord(t *testing.T) {
 	t.Run("what sudo refused", s.refusedBySudo)
 	t.Run("what ran while the host was cut off", s.runsWhileCutOff)
 	t.Run("what root withheld", s.withheldReports)
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 	t.Run("what a window left behind, and what is privileged without one", s.changesLeftBehind)
 	t.Run("a host without contact is stale", func(t *testing.T) {
 		listed := regexp.MustCompile(`(?m)^db1 .* fresh .*\n(.*\n)*web1 .* stale: `)
@@ -61,7 +61,7 @@ func (s fullLab) auditLogVerifies(t *testing.T) {
 }
 
 func (s fullLab) showRequest(t *testing.T, id string) {
-	shown := s.pim(t, "frank", "audit", "show", id).Want(t, 0).Out
+	shown := s.pim(t, "frank", "audit", "show", id).Answered(t).Out
 	for _, line := range []string{"alice requests db-admin", "valid: alice SHA256:", "bob approve",
 		"valid: bob SHA256:", "alice may use db-admin on db1",
 		"db1 session opened for postgres", "db1 session closed for postgres", "alice ends the grant early"} {

@@ -70,7 +70,7 @@ func (s fullLab) waysToWork(t *testing.T) {
 	s.As(t, "alice", "sh", "-c", `echo 'echo piped-$((6*7))' | ssh alice@db1 sudo -n sh`).Want(t, 0)
 	prints(t, login, "last-of-login")
 	prints(t, sudo, "last-of-sudo")
-	s.pim(t, "dave", "revoke", id).Want(t, 0)
+	s.pim(t, "dave", "revoke", id).Ended(t)
 	login.Wait(t, timeout).Refused(t)
 	sudo.Wait(t, timeout).Refused(t)
 
@@ -79,14 +79,14 @@ func (s fullLab) waysToWork(t *testing.T) {
 	if strings.Contains(played, "hunter2") {
 		t.Errorf("the password is recorded:\n%s", played)
 	}
-	found := s.play(t, "--search", "sudo-has-7", "--since", "1h", "--host", "db1").Want(t, 0)
+	found := s.play(t, "--search", "sudo-has-7", "--since", "1h", "--host", "db1").Answered(t)
 	if !strings.Contains(found.Out, "alice on db1 as root") || !strings.Contains(found.Err, "found in 1 of 4 recordings") {
 		t.Errorf("the search says:\n%s%s", found.Out, found.Err)
 	}
 	var line string
 	listed := regexp.MustCompile(`alice +recorded +db1 .* bob .*revoked by dave .*2 logins, 2 sudo runs, 4 recordings`)
 	if !wait.Poll(timeout, func() bool { // a host reports sudo's commands some seconds later
-		line = s.pim(t, "frank", "audit", "grants", "--host", "db1", "--since", "1h").Want(t, 0).Out
+		line = s.pim(t, "frank", "audit", "grants", "--host", "db1", "--since", "1h").Answered(t).Out
 		return listed.MatchString(line)
 	}) {
 		t.Errorf("audit grants says:\n%s", line)
@@ -103,7 +103,7 @@ func (s fullLab) recordedWhileCutOff(t *testing.T) {
 		t.Errorf("while the host is cut off, play says:\n%s%s", got.Out, got.Err)
 	}
 	s.Heal(t, "db1")
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n", verifiedVerdict+"2 recordings")
 }
 
@@ -118,7 +118,7 @@ func (s fullLab) outlivesItsRecorder(t *testing.T) {
 	s.ssh(t, "alice", "root@db1", "tmux new -d sleep 7821").Want(t, 0)
 	s.awaitPlayed(t, id, 1, terminal+"sleep, tmux")
 	await("sleep 7821", 1)
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 
 	id = s.grant(t, "erin", "strict@db1", "10m", "bob")
 	defer s.pim(t, "erin", "return", id)
@@ -155,8 +155,8 @@ func (s fullLab) recordedSudoInAnotherGrantsLogin(t *testing.T) {
 	if !strings.Contains(got.Out, "/pim-"+login) {
 		t.Errorf("the run is not in the unit of %s:\n%s", login, got.Out)
 	}
-	s.pim(t, "alice", "return", login).Want(t, 0)
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", login).Ended(t)
+	s.pim(t, "alice", "return", id).Ended(t)
 	s.awaitPlayed(t, id, 0, "| inner-42\n", verifiedVerdict+"1 recording")
 	if found := s.play(t, "--search", "inner-42", "--since", "1h", "--host", "web1"); !strings.Contains(found.Out, "alice on web1 as root") {
 		t.Errorf("the search says:\n%s%s", found.Out, found.Err)
@@ -172,7 +172,7 @@ func (s fullLab) recordedUntilPowerFails(t *testing.T) {
 	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n")
 	s.KillMachine(t, "db1")
 	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n", "not finished")
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 	later := s.grant(t, "alice", "recorded@db1", "10m", "bob")
 	defer s.pim(t, "alice", "return", later)
 	s.Start(t, "db1")
@@ -224,7 +224,7 @@ func (s fullLab) recordedOnAFullDisk(t *testing.T) {
 	s.Exec(t, "db1", "rm", "/mnt/fill").Want(t, 0)
 	s.awaitSuccess(t, "db1", "erin", "sudo -n true")
 	s.ssh(t, "alice", "root@db1", "echo room-$((6*7))").Want(t, 0)
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 	s.awaitPlayed(t, id, 1, "| room-42\n", "is full")
 }
 
@@ -275,7 +275,7 @@ func (s fullLab) recordedTools(t *testing.T) {
 	if out := s.withAlicesSSH(t, dir, `ansible all -i web1, -u alice -b -m shell -a 'echo become-$((6*7+$(id -u))); exit 7'`, 2); !strings.Contains(out, "rc=7") {
 		t.Errorf("ansible says:\n%s", out)
 	}
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 	played := s.awaitPlayed(t, id, 0, "by-scp", "by-sftp", "rsync --server", "by-sudo", "git-receive-pack", "git-upload-pack",
 		"ansible-42", "become-42", verifiedVerdict)
 	if strings.Contains(played, "content-of-a-file") {

@@ -17,7 +17,7 @@ func (s fullLab) play(t testing.TB, args ...string) labtest.Result {
 }
 
 // awaitPlayed repeats frank's `pim-ssh play` for a grant or break-glass session until it exits with code and prints all
-// of words. It returns the stdout and stderr.
+// of words. For code 0, only words decide whether the verdict may be incomplete. It returns the stdout and stderr.
 func (s fullLab) awaitPlayed(t testing.TB, id string, code int, words ...string) string {
 	t.Helper()
 	var got labtest.Result
@@ -30,7 +30,8 @@ func (s fullLab) awaitPlayed(t testing.TB, id string, code int, words ...string)
 				lacks = append(lacks, want)
 			}
 		}
-		return got.Code == code && lacks == nil
+		isIncomplete := got.Code == labtest.ExitIncomplete
+		return (got.Code == code || (code == 0 && isIncomplete)) && lacks == nil
 	}) {
 		t.Fatalf("play %s: exit code %d, want %d; it lacks %q:\n%.8000s%s", id, got.Code, code, lacks, got.Out, got.Err)
 	}
@@ -74,7 +75,7 @@ func (s fullLab) recordedWork(t *testing.T) {
 	shell.Wait(t, timeout).Want(t, 3)
 	s.ssh(t, "alice", "root@db1", "echo command-$((6*7)); exit 4").Want(t, 4)
 	s.ExecAs(t, "db1", "alice", "sudo", "-n", "sh", "-c", "echo sudo-$((6*7)); exit 5").Want(t, 5)
-	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.pim(t, "alice", "return", id).Ended(t)
 	s.awaitPlayed(t, id, 0, "| terminal-42\n", "| command-42\n", "| sudo-42\n", verifiedVerdict+"3 recordings")
 	s.pim(t, "alice", "play", id, "--list").Want(t, 3)
 }

@@ -162,7 +162,7 @@ func (s *twoReleases) forwarding(t *testing.T) {
 			t.Errorf("%s forwards for a role without permit: %s%s", host, got.Out, got.Err)
 		}
 	}
-	s.pim(t, "dave", "revoke", id).Want(t, 0)
+	s.pim(t, "dave", "revoke", id).Ended(t)
 	for _, tunnel := range tunnels {
 		tunnel.Wait(t, timeout).Want(t, 255)
 	}

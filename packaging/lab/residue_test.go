@@ -97,7 +97,7 @@ func (s fullLab) changesLeftBehind(t *testing.T) {
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
 	wait.Within(t, "the first check in the window", time.Minute, func() bool { return s.watched(t, quiet) })
 	s.ownWritesAndUpgrade(t)
-	s.pim(t, "alice", "return", quiet).Want(t, 0)
+	s.pim(t, "alice", "return", quiet).Ended(t)
 	s.awaitLeftoverScan(t, quiet)
 
 	loud := s.grant(t, "alice", "root@db1", "20m", "bob", "carol")
@@ -117,7 +117,7 @@ func (s fullLab) changesLeftBehind(t *testing.T) {
 	wait.Within(t, "all of it to be planted", time.Minute, func() bool {
 		return s.Exec(t, "db1", "test", "-e", "/run/planted").Code == 0
 	})
-	s.pim(t, "alice", "return", loud).Want(t, 0)
+	s.pim(t, "alice", "return", loud).Ended(t)
 	ended := time.Now()
 	got := s.awaitReport(t, "db1", "what was left", time.Minute, statement.ResidueFound, func(r statement.Report) bool {
 		return r.Grant == loud
@@ -140,7 +140,7 @@ func (s fullLab) changesLeftBehind(t *testing.T) {
 	if strings.Contains(all, unused) {
 		t.Errorf("a grant under which nothing ran is named:\n%s", all)
 	}
-	s.pim(t, "frank", "return", unused).Want(t, 0)
+	s.pim(t, "frank", "return", unused).Ended(t)
 	var alerts string
 	wait.Within(t, "an alert about frank's grant", time.Minute, func() bool {
 		alerts = s.pim(t, "frank", "alerts", "--all", "-o", "json").Out

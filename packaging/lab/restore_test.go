@@ -149,11 +149,11 @@ func (r *lostCluster) awaitWeb1(t *testing.T) {
 func (r *lostCluster) changesAfterBackup(t *testing.T) {
 	r.revoked = r.grant(t, "erin", "db-admin@db1", "30m", "carol")
 	r.awaitSuccess(t, "db1", "erin", "sudo -n -u postgres true")
-	r.pim(t, "dave", "revoke", r.revoked).Want(t, 0)
+	r.pim(t, "dave", "revoke", r.revoked).Ended(t)
 	r.enterAtConsole(t, "e-2@db1")
 	r.enrolWeb1(t, "24h")
 	wait.Within(t, "a report of web1 that the backup lacks", time.Minute, func() bool {
-		list := r.pim(t, "frank", "audit", "list", "--host", "web1").Want(t, 0).Out
+		list := r.pim(t, "frank", "audit", "list", "--host", "web1").Answered(t).Out
 		return strings.LastIndex(list, "HostReported") > strings.LastIndex(list, "HostEnrolled") &&
 			strings.Count(list, "HostEnrolled") == 2
 	})

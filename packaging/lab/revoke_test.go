@@ -60,7 +60,7 @@ func (s fullLab) revoked(t *testing.T) {
 	if len(s.running(t, "db1", "sleep 7919")) == 0 {
 		t.Error("erin's session ended with alice's grant")
 	}
-	s.pim(t, "erin", "return", kept).Want(t, 0)
+	s.pim(t, "erin", "return", kept).Ended(t)
 }
 
 // openEscapes gives alice a grant on db1, starts all of revocationEscapes under it, and returns the grant's id.
@@ -126,7 +126,7 @@ func (s fullLab) returned(t *testing.T) {
 func (s fullLab) revokeWhileCutOff(t *testing.T) {
 	id := s.onBoth(t)
 	s.Cut(t, "web1")
-	output := s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 0).Err
+	output := s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 5).Err
 	for _, want := range []string{"confirmed by 1 of 2 hosts (db1); 2 open sessions ended",
 		"revoked, not yet confirmed by web1; sessions there may run until 2",
 		"web1 has not confirmed: it last reached a broker 2"} {
@@ -134,7 +134,9 @@ func (s fullLab) revokeWhileCutOff(t *testing.T) {
 			t.Errorf("want %q in\n%s", want, output)
 		}
 	}
+	s.awaitOutput(t, "web1 has not reported the end", "frank", "audit", "show", id).Want(t, 8)
 	s.Heal(t, "web1")
+	s.pim(t, "dave", "revoke", id, "--wait", "1m").Want(t, 0)
 	wait.Within(t, "web1's report", time.Minute, func() bool {
 		shown, _ := s.showJSON(t, "frank", id)["ended_on"].([]any)
 		return len(shown) == 2

@@ -115,7 +115,7 @@ func (a roleDemands) scheduledStart(t *testing.T) {
 		if early() {
 			return true
 		}
-		a.pim(t, "alice", "return", alices).Want(t, 0)
+		a.pim(t, "alice", "return", alices).Ended(t)
 		a.revise(t, "eligible: [alice] # of db-admin", "eligible: [engineers] # of db-admin")
 		return false
 	})
@@ -125,7 +125,7 @@ func (a roleDemands) scheduledStart(t *testing.T) {
 	if phase := a.showJSON(t, "erin", erins)["phase"]; phase != "revoked" {
 		t.Errorf("erin's, for which she is no longer eligible, is %v", phase)
 	}
-	a.pim(t, "alice", "return", alices).Want(t, 0)
+	a.pim(t, "alice", "return", alices).Ended(t)
 	a.revise(t, "eligible: [alice] # of db-admin", "eligible: [engineers] # of db-admin")
 }
 
@@ -160,7 +160,7 @@ func (a roleDemands) emergencyGrant(t *testing.T) {
 			inbox("frank"), inbox("alice"))
 	}
 	a.pim(t, "alice", "review", id, "--why", "all is well").Want(t, 3)
-	a.pim(t, "alice", "return", id).Want(t, 0)
+	a.pim(t, "alice", "return", id).Ended(t)
 	if !inbox("bob") {
 		t.Error("returned, it is out of the inbox, and nobody has looked at it")
 	}
@@ -199,7 +199,7 @@ func (a roleDemands) codeServesOnce(t *testing.T) {
 	id := strings.TrimSpace(a.runLab(t, ask("b3", "db1", recovery[0])...).Want(t, 0).Out)
 	a.approve(t, id, "bob")
 	a.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres id")
-	a.pim(t, "alice", "return", grantOf(id)).Want(t, 0)
+	a.pim(t, "alice", "return", grantOf(id)).Ended(t)
 }
 
 func fingerprint(key ssh.Signer) string { return ssh.FingerprintSHA256(key.PublicKey()) }

@@ -109,7 +109,7 @@ func (r *runbooks) awaitDrillInInbox(t *testing.T) string {
 func (r *runbooks) reportGaps(t *testing.T) (gaps []verdict.Reason) {
 	t.Helper()
 	for _, month := range slices.Compact([]string{r.began.UTC().Format("2006-01"), time.Now().UTC().Format("2006-01")}) {
-		r.typeAs(t, "frank", "rm -f report-*.html; pim-ssh audit report --month "+month+" --json >report.json")
+		r.typeAs(t, "frank", "rm -f report-*.html; pim-ssh audit report --month "+month+" --json >report.json || test $? = 8")
 		var report struct{ Verdict verdict.Verdict }
 		if err := json.Unmarshal(r.Get(t, "desk", "/home/frank/report.json"), &report); err != nil {
 			t.Fatal(err)

@@ -160,5 +160,5 @@ func (s team) awaitLogin(t *testing.T, user, destination string) {
 // endGrant cancels a grant, instead of waiting for it to expire. It waits for the hosts to report the end.
 func (s team) endGrant(t *testing.T, user, grant string) {
 	t.Helper()
-	s.pim(t, user, "cancel", grant).Want(t, 0)
+	s.pim(t, user, "cancel", grant).Ended(t)
 }

@@ -140,7 +140,7 @@ func (m *month) deploy(t *testing.T) {
 			rsync release ops@$host:
 			ssh ops@$host sudo systemctl restart atd
 		done
-		pim-ssh cancel $grant`)
+		pim-ssh cancel $grant --wait 1m`)
 	m.sh(t, web2Machine, "grep -x 2 /home/ops/release")
 }
 

@@ -206,7 +206,8 @@ func (u *productionUpgrade) wantNothingMissing(t *testing.T, client string) {
 			if err := json.Unmarshal([]byte(line), &result); err != nil {
 				t.Fatalf("cannot parse the output of doctor: %v: %s", err, line)
 			}
-			if result.State != "ok" && result.Check != "drill" { // this deployment runs no drills
+			// This deployment runs no drills, and keeps its policy version.
+			if result.State != "ok" && result.Check != "drill" && result.Check != "policy-version" {
 				missing = append(missing, result.Check)
 			}
 		}
@@ -392,7 +393,7 @@ func (u *productionUpgrade) upgradeTheRest(t *testing.T) {
 
 func (u *productionUpgrade) revokeSession(t *testing.T) {
 	u.wantSessionAlive(t)
-	u.typeAs(t, "dave", "pim-ssh revoke --why enough "+u.sessionGrant)
+	u.typeAs(t, "dave", "pim-ssh revoke --why enough --wait 1m "+u.sessionGrant)
 	u.session.Wait(t, timeout).Refused(t)
 	u.pim(t, "frank", "audit", "verify").Want(t, 0)
 }

@@ -101,7 +101,7 @@ func upgradeInPlace(t *testing.T, from release) {
 	isAlive("brokers")
 	byOldClient := s.grant(t, "erin", "db-admin@db1", "10m", "bob") // db1 still runs the old release too
 	awaitLogin("erin")
-	s.pim(t, "erin", "return", byOldClient).Want(t, 0)
+	s.pim(t, "erin", "return", byOldClient).Ended(t)
 
 	for _, host := range []string{"db1", "web1"} {
 		s.upgradePackages(t, host, from.version, "pim-ssh-host", "pim-ssh")
@@ -115,7 +115,7 @@ func upgradeInPlace(t *testing.T, from release) {
 	s.pim(t, "erin", "cert", grantOf(pending)).Want(t, 0)
 	awaitLogin("erin")
 	isAlive("after")
-	s.pim(t, "dave", "revoke", open, "--why", "enough").Want(t, 0)
+	s.pim(t, "dave", "revoke", open, "--why", "enough").Ended(t)
 	session.Wait(t, timeout)
 	s.pim(t, "frank", "audit", "verify").Want(t, 0)
 }

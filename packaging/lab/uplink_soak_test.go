@@ -43,6 +43,6 @@ func TestUpgradeFromAReleaseWithoutUplink(t *testing.T) {
 	if sockets := root("ss -Htuwanp"); strings.Contains(sockets, "pim-hostd") || len(s.running(t, "db1", "sleep 7961")) == 0 {
 		t.Errorf("the session has ended, or root has a socket:\n%s", sockets)
 	}
-	s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 0)
+	s.pim(t, "dave", "revoke", id, "--why", "enough").Ended(t)
 	wait.Within(t, "the session gone", timeout, func() bool { return len(s.running(t, "db1", "sleep 7961")) == 0 })
 }

@@ -122,7 +122,7 @@ func (s fullLab) granted(t *testing.T) {
 	s.wantNoAccess(t, "alice", "db1", "root")
 	s.wantNoAccess(t, "erin", "db1", "postgres")
 	s.malloryTries(t, id)
-	s.pim(t, "alice", "return", grantOf(id)).Want(t, 0)
+	s.pim(t, "alice", "return", grantOf(id)).Ended(t)
 }
 
 func (s fullLab) quorum(t *testing.T) {
@@ -135,7 +135,7 @@ func (s fullLab) quorum(t *testing.T) {
 	s.awaitSuccess(t, "db1", "bob", "sudo -n id")
 	s.pim(t, "bob", "ssh", "root@db1", "id").Want(t, 0)
 	s.wantNoAccess(t, "bob", "web1", "root") // the role covers every host, but the grant only db1
-	s.pim(t, "bob", "return", grantOf(id)).Want(t, 0)
+	s.pim(t, "bob", "return", grantOf(id)).Ended(t)
 }
 
 func (s fullLab) closedRequests(t *testing.T) {

@@ -72,7 +72,7 @@ var windowsTrouble = regexp.MustCompile(`(?i)C:\\\\|access (is )?denied|sharing 
 func (pc windowsPC) pim(t *testing.T, line string) string {
 	t.Helper()
 	got := pc.run(t, append([]string{"wine", windowsClient}, strings.Fields(line)...)...)
-	if got.Code != 0 || windowsTrouble.MatchString(got.Out+got.Err) {
+	if (got.Code != 0 && got.Code != labtest.ExitIncomplete) || windowsTrouble.MatchString(got.Out+got.Err) {
 		t.Errorf("%s> pim-ssh %s: exit %d\n%.2000s%s", pc.user, line, got.Code, got.Out, got.Err)
 	}
 	return strings.TrimSpace(got.Out)
@@ -187,7 +187,7 @@ func (c windowsCompany) everyday(t *testing.T) {
 		t.Errorf("pim-ssh access ssh prints %q", got)
 	}
 	c.alice.pim(t, "account setup")
-	c.alice.pim(t, "cancel "+id)
+	c.alice.pim(t, "cancel --wait 1m "+id)
 	c.alice.run(t, windowsSSH, "root@db1", "true").Refused(t)
 	c.alice.pim(t, "account logout")
 }
@@ -237,7 +237,7 @@ func (c windowsCompany) administer(t *testing.T) {
 		t.Errorf("a backup to a missing directory:\n%s", got.Err)
 	}
 	for _, line := range []string{
-		"approve --yes " + id, "revoke --why test " + id,
+		"approve --yes " + id, "revoke --why test --wait 1m " + id,
 		"host list --reset", "host show node150",
 		"policy show", "policy log", "policy status", "policy renew --yes",
 		"audit verify", "audit list", "audit grants", "audit show " + id, "audit report", "audit standing --host db1",

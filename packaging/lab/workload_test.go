@@ -123,7 +123,7 @@ func (w *workload) openGrants(t *testing.T) (cancel func()) {
 	}
 	return func() {
 		for _, g := range grants {
-			w.pim(t, g.user, "return", g.id).Want(t, 0)
+			w.pim(t, g.user, "return", g.id).Ended(t)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -215,7 +216,7 @@ func (w *workload) audit(t *testing.T, want accounting, args ...string) (out, re
 		args = append(args, "--require-complete")
 	}
 	got := w.pim(t, "frank", slices.Concat([]string{"audit"}, args, []string{"--json"})...)
-	if got.Code != 0 {
+	if got.Code != 0 && got.Code != labtest.ExitIncomplete {
 		refusal = fmt.Sprintf("%v: exit code %d\n%s", args, got.Code, got.Err)
 	}
 	return got.Out, refusal

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -52,11 +53,28 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 	return kept
 }
 
+// Rows returns an answer's rows for JSON or CSV, which are read without the verdict on the whole list. If that list may
+// lack something, no row says "verified".
+func Rows(answer reader.Answer) []reader.Grant {
+	if VerdictError(answer.Verdict, false) == nil {
+		return answer.Grants
+	}
+	inDoubt := verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: "list-incomplete", Text: "this row passed every check, but the list did not",
+		Next: "add --with-verdict to see why"})
+	rows := slices.Clone(answer.Grants)
+	for i, row := range rows {
+		if row.Verdict.State == verdict.Verified {
+			rows[i].Verdict = inDoubt
+		}
+	}
+	return rows
+}
+
 // WriteGrantsCSV writes a header, and a row for each grant, break-glass session or console session.
-func WriteGrantsCSV(to io.Writer, found []reader.Grant) error {
+func WriteGrantsCSV(to io.Writer, answer reader.Answer) error {
 	rows := [][]string{append(summary.AccessCSVHeader(), "verdict", "drill", "changes", "command", "command_started", "command_result",
 		"requested_at", "mfa", "mfa_proven", "approvals")}
-	for _, a := range found {
+	for _, a := range Rows(answer) {
 		rows = append(rows, slices.Concat(a.CSV(), []string{string(a.Verdict.State)}, a.NotesCSV()))
 	}
 	return csv.NewWriter(to).WriteAll(rows)

@@ -19,7 +19,7 @@ import (
 
 // AddRequireCompleteFlag adds --require-complete to a command that gives a verdict.
 func AddRequireCompleteFlag(cmd *cobra.Command, required *bool) {
-	cmd.Flags().BoolVar(required, "require-complete", false, "exit with 1 unless the verdict is \"verified\"")
+	cmd.Flags().BoolVar(required, "require-complete", false, "exit with 1 unless the verdict is \"verified\", even if a grant is only still open")
 }
 
 // StillOpen is displayed instead of "incomplete" if nothing is missing, but a grant or session has not ended yet. It
@@ -163,12 +163,16 @@ func PrintFailure(env *cli.Env, err error, asJSON JSONPrinter) error {
 // VerdictError returns the error with which a command exits after it has printed a verdict.
 func VerdictError(v verdict.Verdict, requireComplete bool) error {
 	switch {
-	case v.State == verdict.Verified, v.State == verdict.Incomplete && !requireComplete:
+	case v.State == verdict.Verified:
 		return nil
-	case v.State == verdict.Incomplete:
+	case v.State != verdict.Incomplete:
+		return cli.Invalid("pim-ssh audit verify", "the result failed verification")
+	case requireComplete:
 		return cli.Invalid("", "the result is incomplete, and --require-complete was given")
+	case ShownState(v) == StillOpen:
+		return nil
 	}
-	return cli.Invalid("pim-ssh audit verify", "the result failed verification")
+	return cli.ErrIncomplete
 }
 
 // DescribeBasis describes the audit log that a result was computed from: its size, the brokers that signed it, and any

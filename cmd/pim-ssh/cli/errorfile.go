@@ -54,6 +54,8 @@ func newErrorJSON(err error) errorJSON {
 		out.Kind = "command"
 	case code == exitUsage:
 		out.Kind = "usage"
+	case code == exitIncomplete:
+		out.Kind = "incomplete"
 	case errors.As(err, &late):
 		out.Kind = "waiting"
 		out.Request = late.Request

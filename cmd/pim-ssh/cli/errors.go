@@ -21,6 +21,7 @@ const (
 	exitError       = 1
 	exitUsage       = 2
 	exitTimedOut    = 5
+	exitIncomplete  = 8
 	exitInterrupted = 130
 )
 
@@ -86,6 +87,9 @@ var ErrNo = errors.New("no")
 // distinguish them from a broker outage.
 var ErrProviderDown = errors.New("is down or cannot be reached")
 
+// ErrIncomplete is the error of a command that has written its whole answer, although the audit log may lack a part.
+var ErrIncomplete = errors.New("the answer is incomplete")
+
 // ErrInterrupted is the cancellation cause of a command's context after Ctrl-C.
 var ErrInterrupted = errors.New("interrupted")
 
@@ -122,6 +126,8 @@ func ExitCode(err error) int {
 		return failed.Code
 	case errors.As(err, &late):
 		return exitTimedOut
+	case errors.Is(err, ErrIncomplete):
+		return exitIncomplete
 	case errors.Is(err, client.ErrArgument), errors.Is(err, term.ErrNoInput):
 		return exitUsage
 	case errors.As(err, &refused):

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -49,8 +50,8 @@ func OutFlag(cmd *cobra.Command, env *Env, file *string, usage string) {
 	cmd.Flags().VarP(OutputFlag{Format: &env.Format, File: file}, "output", "o", "the same as --out; -o json is the same as --json")
 }
 
-// RedirectFlag adds --out to a command that prints its results. The file is replaced only if the command succeeds. Call
-// it after setting RunE.
+// RedirectFlag adds --out to a command that prints its results. The file is replaced only if the command writes its whole
+// answer. Call it after setting RunE.
 func RedirectFlag(cmd *cobra.Command, env *Env) {
 	path := cmd.Flags().String("out", "", "write to `FILE` instead of standard output")
 	run := cmd.RunE
@@ -102,14 +103,15 @@ func (e *Env) redirect(path string, run func() error) error {
 	}()
 	e.Stdout = file
 	e.OpenTerminal()
-	if err := run(); err != nil {
-		return err
+	outcome := run()
+	if outcome != nil && !errors.Is(outcome, ErrIncomplete) {
+		return outcome
 	}
 
 	if err := errors.Join(e.Results.Err(), file.Sync(), file.Close()); err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
-	return atomicfile.Rename(file.Name(), path)
+	return cmp.Or(atomicfile.Rename(file.Name(), path), outcome)
 }
 
 // OutputFlag is -o: a format for every command, and also a file name for the commands that write a file.

@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"os/signal"
 	"slices"
@@ -36,7 +37,10 @@ func Run(env *cli.Env, args []string) int {
 
 	finished := make(chan error, 1)
 	go func() { finished <- root.ExecuteContext(ctx) }() // if await gives up, this goroutine ends with the process
-	err := cmp.Or(cli.Cause(await(ctx, finished, patience)), env.Results.Err())
+	err := cli.Cause(await(ctx, finished, patience))
+	if err == nil || errors.Is(err, cli.ErrIncomplete) { // both promise that the results were written
+		err = cmp.Or(env.Results.Err(), err)
+	}
 
 	env.ShowError(err)
 	env.SaveRefusal(err)

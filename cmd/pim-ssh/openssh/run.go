@@ -116,7 +116,8 @@ func startWhenReady(cmd *exec.Cmd, stdout, stderr io.Writer) (int, error) {
 
 	output := bufio.NewReader(out)
 	isReady := awaitReady(output, stderr)
-	if isReady {
+	errInput := CheckNoInput()
+	if isReady && errInput == nil {
 		_, _ = io.WriteString(in, statement.CommandStart) // if this fails, so does ssh
 	}
 	in.Close()
@@ -125,6 +126,8 @@ func startWhenReady(cmd *exec.Cmd, stdout, stderr io.Writer) (int, error) {
 	_ = cmd.Wait() // only the exit code matters
 
 	switch code := cmd.ProcessState.ExitCode(); {
+	case errInput != nil:
+		return 0, errInput
 	case !isReady || code == statement.ExitNotRun:
 		return 0, cli.Denied("", "the host did not start the command")
 	case errors.Is(err, syscall.EPIPE): // the reader has seen enough, as in "pim-ssh run … | head"

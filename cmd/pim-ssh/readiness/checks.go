@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -36,6 +37,8 @@ var checks = []struct {
 	{"drill", "Drill", checkDrill},
 	{"backups", "Backups", checkBackups},
 	{"notifications", "Notifications", checkNotifications},
+	{"rules", "Rules", checkRules},
+	{"policy-version", "Policy version", checkPolicyVersion},
 	{"sso", "SSO", checkSSO},
 	{"threshold", "Review of changes", checkThreshold},
 	{"admin-roles", "Admin roles", checkAdminRoles},
@@ -56,7 +59,7 @@ func RunChecks(ctx context.Context, c *cli.Connection) (results []Result) {
 
 func isEssential(doc *policy.Document, r Result) bool {
 	switch r.Check {
-	case "expiry", "recovery", "backups", "notifications":
+	case "expiry", "recovery", "backups", "notifications", "rules", "policy-version":
 		return true
 	case "brokers":
 		return len(doc.Brokers) > 1
@@ -304,6 +307,26 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 	return present("the leader reports deliveries to %s, and no voting broker reports other destinations", cli.List(names))
 }
 
+func checkRules(ctx context.Context, c *cli.Connection) Result {
+	shown, err := cli.Read(ctx, c, (*api.Client).Cluster)
+	if err != nil {
+		return unchecked(err)
+	}
+	if shown.Rules < event.Rules {
+		return missing("the brokers decide by version %d, which lacks the safeguards of version %d", shown.Rules, event.Rules).
+			runAt("once every broker, operator, auditor and the backup job has this release", fmt.Sprint("pim-ssh cluster rules ", shown.Rules+1))
+	}
+	return present("the brokers decide by version %d", shown.Rules)
+}
+
+func checkPolicyVersion(_ context.Context, c *cli.Connection) Result {
+	if version := c.Policy().V; version < policy.Version {
+		return missing("it is signed in version %d, which lacks the safeguards of version %d", version, policy.Version).
+			runAt("once every host, broker and user has this release", "pim-ssh policy renew --upgrade")
+	}
+	return present("it is signed in the newest version")
+}
+
 func checkSSO(_ context.Context, c *cli.Connection) Result {
 	issuers := maps.Clone(c.Policy().Issuers)
 	// Ignore identity providers without a client ID, which only serve CI jobs.
@@ -311,10 +334,6 @@ func checkSSO(_ context.Context, c *cli.Connection) Result {
 	if len(issuers) == 0 {
 		return missing("there is no identity provider, so every joiner and leaver needs a policy change").
 			run("pim-ssh policy add-sso NAME --url URL --client ID")
-	}
-	if c.Policy().V < policy.SSOVersion {
-		return missing("under the SSO rules of release 0.3.0, a user whose subject is wrong can approve their own request").
-			runAt("once every host, broker and user is upgraded", "pim-ssh policy renew --upgrade")
 	}
 	return present("the policy lists %s; no login was tested", cli.List(lists.SortedKeys(issuers)))
 }

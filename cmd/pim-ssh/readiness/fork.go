@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
@@ -21,12 +22,15 @@ func FindForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (fou
 	add := func(r Result) {
 		r.Check = "fork"
 		r.Title = "Policy fork"
+		r.Essential = true
 		found = append(found, r)
 	}
 	if cluster.Forked != 0 {
 		add(missing("revision %d was signed twice, so brokers grant nothing", cluster.Forked).run("pim-ssh policy renew"))
 	}
-	if stopped := forkedHosts(ctx, c); len(stopped) > 0 {
+	if stopped, err := forkedHosts(ctx, c); err != nil && broker.KindOf(err) != broker.Denied {
+		add(unchecked(err))
+	} else if len(stopped) > 0 {
 		add(missing("all grants are refused on %s", summary.Some(stopped, ", ")).
 			runAt("check that the stewards signed these revisions, and copy the current hash", "pim-ssh policy log").
 			runAt("as root on each host, through break-glass; it needs release 0.6.0", "pim-hostd resolve-fork HASH"))
@@ -46,13 +50,13 @@ func FindForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (fou
 	return found
 }
 
-// forkedHosts returns the hosts that report a fork, or nil if the user may not see host states.
-func forkedHosts(ctx context.Context, c *cli.Connection) (names []statement.HostName) {
+// forkedHosts returns the hosts that report a fork.
+func forkedHosts(ctx context.Context, c *cli.Connection) (names []statement.HostName, _ error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	views, _ := brokers.HostStates(ctx, "") // Ignore the error: pim-ssh doctor already reports unavailable brokers.
+	views, err := brokers.HostStates(ctx, "")
 	// Recognise a fork by the text of the host's finding. f.ID is too vague, because existing releases of pim-hostd
 	// report the same ID whatever made them refuse grants.
 	isFork := func(f hoststate.Finding) bool { return strings.Contains(f.What, policy.ErrFork.Error()) }
@@ -61,5 +65,5 @@ func forkedHosts(ctx context.Context, c *cli.Connection) (names []statement.Host
 			names = append(names, view.Host)
 		}
 	}
-	return names
+	return names, err
 }

@@ -47,7 +47,10 @@ func missing(format string, args ...any) Result {
 	return Result{State: isMissing, Summary: fmt.Sprintf(format, args...)}
 }
 
-func unchecked(err error) Result { return Result{State: isUnchecked, Summary: err.Error()} }
+// unchecked is essential, because the error may hide something that is.
+func unchecked(err error) Result {
+	return Result{State: isUnchecked, Summary: err.Error(), Essential: true}
+}
 
 // run adds a suggested command for the user to run on this computer.
 func (r Result) run(command string) Result { return r.runAt("", command) }

@@ -2,7 +2,6 @@ package requestflow
 
 import (
 	"context"
-	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -16,11 +15,7 @@ import (
 // CancelByID cancels the user's request or grant. A user must always be able to give up access, so it goes ahead even
 // if the request that the broker returns cannot be verified. That case needs the full ID instead of a prefix.
 func CancelByID(ctx context.Context, c *cli.Connection, id string, flags EndFlags) error {
-	// If the user passed --wait and a grant ID (g-…), assume that the request was granted, whatever the broker says.
-	// Otherwise a dishonest broker could claim that the request is still pending. We would then report success without
-	// waiting for the hosts to confirm that the grant has ended.
-	granted := flags.wait != nil && strings.HasPrefix(id, "g-")
-
+	granted := flags.mustBeGrant(id)
 	r, err := c.Find(ctx, id)
 	if err == nil && !c.Owns(r) {
 		current := ReadRelated(ctx, c, r.Dossier.Stem()).Current(r, c.Clock())

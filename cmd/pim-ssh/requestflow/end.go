@@ -63,33 +63,30 @@ func EndByID(ctx context.Context, c *cli.Connection, how statement.How, id strin
 	}
 
 	related, unread := readRelated(ctx, c, stem)
-	if unread != nil && timeout == 0 {
+	if unread != nil && (flags.noWait || how == statement.Withdraw) {
 		c.Term.Warn("%s", unread)
 	}
 	if how == statement.Withdraw {
 		return withdraw(ctx, c, stem, related, flags.reason)
 	}
 
-	// If the user passed --wait and a grant ID (g-…), assume that the request was granted, whatever the broker says.
-	// Otherwise a dishonest broker could claim that the request is still pending. We would then report success without
-	// waiting for the hosts to confirm that the grant has ended.
-	mustBeGrant := timeout > 0 && strings.HasPrefix(id, "g-")
-	if how == statement.Revoke && !mustBeGrant && related.last(c.Clock()) == nil {
-		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending {
+	mustBeGrant := flags.mustBeGrant(id)
+	if how == statement.Revoke && related.last(c.Clock()) == nil {
+		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending && !mustBeGrant {
 			return err
 		}
 	}
 
 	hadOrphans, notStopped := stopOrphans(ctx, c, how, related, flags.reason)
 	grants := grantsToEnd(stem, mustBeGrant, related, c.Clock())
-	out, err := submitEnds(ctx, c, statement.End{How: how, Reason: flags.reason}, grants, hadOrphans || (timeout > 0 && !flags.mustSign))
+	out, err := submitEnds(ctx, c, statement.End{How: how, Reason: flags.reason}, grants, hadOrphans || flags.wait != nil)
 	if err != nil {
 		return cmp.Or(notStopped, explainFailedEnd(ctx, c, how, out.Grant.Stem(), err))
 	}
 
 	err = cmp.Or(notStopped, reportEnd(ctx, c, how, out, grants, timeout, flags))
-	if err == nil && unread != nil && timeout > 0 {
-		return unconfirmedError(how, out.Grant, timeout, requestview.Confirmation{Warning: unread.Error()})
+	if err == nil && unread != nil && !flags.noWait {
+		return unconfirmedError(how, out.Grant, timeout, unread.Error())
 	}
 	return err
 }
@@ -148,7 +145,8 @@ func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, gran
 	return first, nil
 }
 
-// reportEnd waits for hosts to confirm that the grants have ended, and warns about any access that remains.
+// reportEnd waits for hosts to confirm that the grants have ended, and warns about any access that remains. It fails if
+// some host has not confirmed, unless the user chose not to wait.
 func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out endJSON, grants []broker.Grant, timeout time.Duration,
 	flags EndFlags) error {
 	watcher := endWatcher{id: out.Grant}
@@ -167,7 +165,7 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 		}
 	}
 
-	n := watcher.awaitAll(ctx, c, grants, cmp.Or(timeout, hostsTimeout), flags.noWait)
+	n := watcher.awaitAll(ctx, c, grants, timeout, flags.noWait)
 	out.Revocation = newRevocationJSON(n)
 	out.EndNotes = watcher.reports.NotesOnEnd()
 	if n.End != nil && !flags.noWait {
@@ -177,7 +175,15 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 		}
 	}
 
-	problem = errors.Join(problem, reportUnconfirmed(ctx, c, how, out.Grant, timeout, n))
+	if n.End != nil {
+		c.Term.WarnEach(cli.NonEmpty(requestview.DisputedText(*n.End)))
+	}
+	if flags.noWait {
+		c.Term.WarnEach(cli.NonEmpty(n.Warning))
+	} else if n.Warning != "" {
+		problem = errors.Join(problem, cmp.Or(context.Cause(ctx), unconfirmedError(how, out.Grant, timeout, n.Warning)))
+	}
+
 	if how == statement.Revoke && watcher.user != "" && ctx.Err() == nil {
 		out.OtherGrants = warnOfOtherGrants(ctx, c, watcher.user, watcher.hosts)
 	}
@@ -246,28 +252,6 @@ func endedText(grant string, how statement.How, already bool) string {
 // "returned", which existing scripts look for.
 func asCancelled(sentence string) term.Cell {
 	return term.Cell{Text: sentence, OnTerminal: strings.Replace(sentence, "returned", "cancelled", 1)}
-}
-
-// reportUnconfirmed warns if some host has not confirmed the end of a grant, so that sessions may still be running
-// there. With --wait, it returns an error instead of warning.
-func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How, id broker.GrantID, timeout time.Duration,
-	n requestview.Confirmation) error {
-	if n.End != nil && requestview.DisputedText(*n.End) != "" {
-		c.Term.Warn("%s", requestview.DisputedText(*n.End))
-	}
-	switch {
-	case n.Warning == "":
-	case timeout > 0 && ctx.Err() != nil:
-		return context.Cause(ctx)
-	case timeout > 0:
-		return unconfirmedError(how, id, timeout, n)
-	default:
-		c.Term.Warn("%s", n.Warning)
-		if !c.JSON() {
-			c.Term.Info("to check again later: pim-ssh show %s", cli.ShortID(id))
-		}
-	}
-	return nil
 }
 
 // explainFailedEnd improves the hint in the error from a failed "withdraw", "return" or "revoke" command.
@@ -357,7 +341,7 @@ func End(ctx context.Context, c *cli.Connection, r client.Request, how statement
 	if r.Grant != nil {
 		id = string(r.GrantID())
 	}
-	return EndByID(ctx, c, how, id, EndFlags{reason: reason, wait: new(hostsTimeout.String()), mustSign: true})
+	return EndByID(ctx, c, how, id, EndFlags{reason: reason})
 }
 
 func endQuestion(r client.Request, revokes bool) string {
@@ -392,18 +376,18 @@ func HowToEnd(c *cli.Connection, r client.Request) statement.How {
 type EndFlags struct {
 	reason string
 	noWait bool
-	wait   *string // nil without --wait
-
-	// mustSign makes it an error if the grant has already ended. Normally --wait accepts that case, signs nothing, and
-	// just waits for the hosts to confirm the end.
-	mustSign bool
+	wait   *string // nil without --wait, which also accepts a grant that has already ended
 }
 
-// timeout returns how long the hosts have to confirm the end, and 0 without --wait.
+// mustBeGrant reports whether success needs the hosts' confirmations, whatever the broker says. Otherwise a dishonest
+// broker could avoid them, by claiming that the request is still pending.
+func (f EndFlags) mustBeGrant(id string) bool { return !f.noWait && strings.HasPrefix(id, "g-") }
+
+// timeout returns how long the hosts have to confirm the end.
 func (f EndFlags) timeout() (time.Duration, error) {
 	switch {
 	case f.wait == nil:
-		return 0, nil
+		return hostsTimeout, nil
 	case f.noWait:
 		return 0, cli.Usage("leave out one of them", "--wait and --no-wait cannot be used together")
 	}
@@ -415,8 +399,8 @@ func (f EndFlags) timeout() (time.Duration, error) {
 func (f *EndFlags) Register(cmd *cobra.Command, endsGrants bool) {
 	cmd.Flags().StringVar(&f.reason, "why", "", "the reason; this `TEXT` is kept in the audit log")
 	if endsGrants {
-		cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for the hosts to confirm that the grant has ended")
-		cmd.Flags().Func("wait", "wait up to this `DURATION` for every host to confirm; exit with 5 if one does not",
+		cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "succeed even if a host has not confirmed that the grant has ended")
+		cmd.Flags().Func("wait", "wait up to this `DURATION` for every host to confirm (default 5s)",
 			func(typed string) error { f.wait = &typed; return nil })
 	}
 }

@@ -49,9 +49,6 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, fla
 		c.Term.Result("%s", r.ID())
 		c.Term.Info("denied %s's pending request for %s on %s", r.Person, r.Role, cli.ShortScope(r.Hosts, r.Labels))
 	}
-	if flags.wait != nil {
-		c.Term.Warn("the brokers show no grant, so no host was asked to confirm")
-	}
 
 	others := warnOfOtherGrants(ctx, c, r.Person, r.Hosts)
 	if c.JSON() {

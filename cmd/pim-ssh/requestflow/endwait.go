@@ -174,14 +174,14 @@ func (w *endWatcher) awaitAll(ctx context.Context, c *cli.Connection, grants []b
 	return own
 }
 
-// unconfirmedError returns the error for --wait when some host has not confirmed. It has the exit code of a timeout.
-func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duration, n requestview.Confirmation) error {
+// unconfirmedError returns the error when some host has not confirmed. It has the exit code of a timeout.
+func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duration, warning string) error {
 	command := "cancel"
 	if how == statement.Revoke {
 		command = "revoke"
 	}
 	again := fmt.Sprintf("pim-ssh %s %s --wait %s", command, id, text.Duration(statement.Seconds(timeout/time.Second)))
-	return &broker.Error{Msg: n.Warning, Err: errors.Join(ErrUnconfirmed, &cli.TimedOut{Hint: again})}
+	return &broker.Error{Msg: warning, Err: errors.Join(ErrUnconfirmed, &cli.TimedOut{Hint: again})}
 }
 
 // printProgress prints which hosts have confirmed that the grant has ended. For the other hosts it prints a likely

@@ -97,5 +97,5 @@ func EndUnverified(ctx context.Context, c *cli.Connection, u reader.UnverifiedGr
 	if err := consent(ctx, requestview.UnverifiedCard(c, u), fmt.Sprintf("%s %s?", how, id)); err != nil {
 		return err
 	}
-	return EndByID(ctx, c, how, string(id), EndFlags{reason: reason, wait: new(hostsTimeout.String()), mustSign: true})
+	return EndByID(ctx, c, how, string(id), EndFlags{reason: reason})
 }

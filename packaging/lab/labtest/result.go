@@ -36,6 +36,31 @@ func (r Result) Want(t testing.TB, code int) Result {
 	return r
 }
 
+// Ended stops the test unless pim-ssh cancel or revoke has ended the grant. A host may be cut off, or too busy to
+// confirm that within the command's few seconds.
+func (r Result) Ended(t testing.TB) Result {
+	t.Helper()
+	if r.Code == ExitUnconfirmed {
+		return r
+	}
+	return r.Want(t, 0)
+}
+
+// Answered stops the test unless pim-ssh audit has written its whole answer, which may be incomplete.
+func (r Result) Answered(t testing.TB) Result {
+	t.Helper()
+	if r.Code == ExitIncomplete {
+		return r
+	}
+	return r.Want(t, 0)
+}
+
+// Exit codes of pim-ssh.
+const (
+	ExitUnconfirmed = 5
+	ExitIncomplete  = 8
+)
+
 // Refused stops the test if the command succeeded.
 func (r Result) Refused(t testing.TB) Result {
 	t.Helper()

@@ -9,7 +9,7 @@ var Events = []string{"RequestFiled", "DecisionFiled", "RequestApproved", "Grant
 
 // countEvents counts the audit log's events by kind, so that a long run can check that it caused every kind in Events.
 func (d *driver) countEvents() {
-	for _, e := range d.decode(d.pim("frank", "audit export").Want(d.t, 0)) {
+	for _, e := range d.decode(d.pim("frank", "audit export").Answered(d.t)) {
 		if slices.Contains(Events, e.Kind) {
 			d.counts["event "+e.Kind]++
 		}

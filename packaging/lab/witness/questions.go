@@ -149,14 +149,18 @@ func (d *driver) askOnce(q question) (state string, got labtest.Result) {
 	if q.isEvidence && got.Code == exitMissing {
 		return "no evidence", got
 	}
-	if got.Code != 0 || len(lines) == 0 || lines[len(lines)-1].Verdict.State == "failed" {
+	isAnswered := got.Code == 0 || got.Code == labtest.ExitIncomplete
+	if !isAnswered || len(lines) == 0 || lines[len(lines)-1].Verdict.State == "failed" {
 		d.fail("the audit fails on an untampered log", "%s %s\n%s", command, q.flags(), got.Err)
 		return "failed", got
 	}
 
 	last := lines[len(lines)-1]
 	a := answer{d, q, lines[:len(lines)-1], command + " " + q.flags() + "\n" + got.Out}
+	isLoss := func(r struct{ Code, Host string }) bool { return r.Code != "running" }
 	switch {
+	case got.Code == 0 && slices.ContainsFunc(last.Verdict.Reasons, isLoss), got.Code != 0 && last.Verdict.State == "verified":
+		d.fail("the exit code contradicts the verdict", "%d: %s", got.Code, a.text)
 	case last.Verdict.State != "verified":
 	case q.isEvidence:
 		a.rows = last.Accesses

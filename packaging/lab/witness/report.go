@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"pim-ssh/packaging/lab/labtest"
 )
 
 // askReport checks `audit report` for the current month. The figures on its first page must be correct whatever the
@@ -17,7 +19,7 @@ func (d *driver) askReport() {
 	if !q.has(d.began) { // the run began last month, so its figures are split between two reports
 		return
 	}
-	verdict := d.decode(d.pim("frank", "audit report --json --month %d-%02d --out report.html", year, month).Want(d.t, 0))[0].Verdict
+	verdict := d.decode(d.pim("frank", "audit report --json --month %d-%02d --out report.html", year, month).Answered(d.t))[0].Verdict
 	page := string(d.Get(d.t, "desk", "/home/frank/report.html"))
 	firstPage := find(`(?s)<h1>(.*?)<h2`, page)
 	d.counts["reports: "+verdict.State]++
@@ -85,7 +87,7 @@ func (d *driver) askNarrowReport() {
 		}
 		return
 	}
-	if got.Code != 0 {
+	if got.Code != 0 && got.Code != labtest.ExitIncomplete {
 		d.fail("the audit fails on an untampered log", "%s", a.text)
 		return
 	}

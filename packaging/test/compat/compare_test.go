@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,11 +70,28 @@ func (l *usedDeployment) readEverything(b build) answers {
 	return seen
 }
 
+// onlyTheListIsIncomplete matches the verdict of a row that releases up to 0.7.0 call verified.
+var onlyTheListIsIncomplete = regexp.MustCompile(`{"state":"incomplete","reasons":\[{"state":"incomplete","code":"list-incomplete"[^]]*]}`)
+
+// exitIncomplete is the exit code of an audit command whose answer is incomplete, for example after a restore.
+const exitIncomplete = 8
+
+// mustAnswer is like mustRun with the exit code 0, but also accepts an incomplete answer.
+func (d *user) mustAnswer(b build, words ...string) string {
+	d.t.Helper()
+	out, talk, code := d.run(b, words...)
+	if code != 0 && code != exitIncomplete {
+		d.t.Fatalf("pim-ssh %v: exit %d\n%s%s", words, code, out, talk)
+	}
+	return out
+}
+
 // readJSON runs pim-ssh with `-o json` as the given user, and returns the JSON values that it prints.
 func (l *usedDeployment) readJSON(b build, user string, words ...string) []any {
 	l.t.Helper()
 	var all []any
-	text := l.users[user].mustRun(b, 0, append(words, "-o", "json")...)
+	text := l.users[user].mustAnswer(b, append(words, "-o", "json")...)
+	text = onlyTheListIsIncomplete.ReplaceAllString(text, `{"state":"verified"}`)
 	for in := json.NewDecoder(strings.NewReader(text)); ; {
 		var one any
 		err := in.Decode(&one)

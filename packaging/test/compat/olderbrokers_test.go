@@ -83,7 +83,7 @@ var misunderstanding = regexp.MustCompile(`query parameter|no such route|cannot 
 func (c newerClient) want(user, command, text string) string {
 	c.t.Helper()
 	out, talk, code := c.users[user].run(c.today, strings.Fields(command)...)
-	if code != 0 || !strings.Contains(out+talk, text) || misunderstanding.MatchString(out+talk) {
+	if (code != 0 && code != exitIncomplete) || !strings.Contains(out+talk, text) || misunderstanding.MatchString(out+talk) {
 		c.t.Errorf("%s: pim-ssh %s: exit %d, want 0 and %q\n%s%s", user, command, code, text, out, talk)
 	}
 	return out
@@ -118,7 +118,7 @@ func (c newerClient) endRequests() {
 	c.want("dave", "revoke g-"+c.stems["open"]+" --why done --wait 50s", "db1")
 	c.want("frank", "show g-"+c.stems["open"]+" --verify-hosts", "revoked")
 	c.request(c.today, "scheduled", "erin", "db-admin@db1", "--at", "+2h")
-	c.want("erin", "cancel r-"+c.stems["scheduled"], "")
+	c.want("erin", "cancel r-"+c.stems["scheduled"]+" --no-wait", "")
 	c.request(c.today, "emergency", "erin", "rescue@db1")
 	c.want("erin", "cancel g-"+c.stems["emergency"]+" --wait 50s", "")
 	c.want("bob", "access review g-"+c.stems["emergency"]+" --why seen", "")
@@ -126,7 +126,8 @@ func (c newerClient) endRequests() {
 }
 
 func (c newerClient) administer() {
-	c.want("dave", "doctor", "")
+	c.want("dave", "doctor", "pim-ssh cluster rules ")
+	c.want("dave", "doctor", "pim-ssh policy renew --upgrade")
 	c.want("dave", "status", "")
 	c.want("dave", "inbox", "")
 	c.want("dave", "host list", "db1")

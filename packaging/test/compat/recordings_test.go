@@ -32,7 +32,7 @@ func playRecordings(t *testing.T, r release) {
 	for _, name := range brokerNames {
 		l.upgrade(today, name)
 	}
-	l.users["frank"].mustRun(today, 0, "audit", "evidence", "verify", oldEvidence.folder, "--deployment", oldEvidence.deployment)
+	l.users["frank"].mustAnswer(today, "audit", "evidence", "verify", oldEvidence.folder, "--deployment", oldEvidence.deployment)
 	l.wantRecordings(old, today, oldEvidence.deployment, "upgraded")
 	for rules := r.rules + 1; rules <= event.Rules; rules++ {
 		l.users["dave"].mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")

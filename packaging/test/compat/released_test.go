@@ -247,7 +247,7 @@ func (l *usedDeployment) continueRequests(b build) {
 	l.users["bob"].mustRun(b, 0, "review", "g-"+l.stems["emergency"], "--why", "read the log")
 	l.users["erin"].mustRun(b, 0, "return", "g-"+l.stems["scheduled"], "--no-wait")
 	l.enrolMachine(b, "late")
-	l.users["frank"].mustRun(b, 0, "audit", "verify", "--dir", filepath.Join(l.brokers["b1"].dir, "record"))
+	l.users["frank"].mustAnswer(b, "audit", "verify", "--dir", filepath.Join(l.brokers["b1"].dir, "record"))
 }
 
 // readOldFiles checks that this build accepts the release's policy.yaml and example files. It also checks the exit codes

@@ -36,8 +36,7 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 			}
 			s, err := flags.Open(cmd.Context(), env, *dir)
 			if err == nil {
-				err = export(s, format, &env.Results)
-				printCoverage(env, s)
+				err = cmp.Or(export(s, format, &env.Results), checkCoverage(env, s))
 			}
 			return auditlog.PrintFailure(env, err, nil)
 		},

@@ -30,7 +30,7 @@ for each break-glass or console session. --all adds the requests that were not g
 --host also finds grants by label that covered the host, and counts only what that host reported.
 --user matches the holder of a grant or a break-glass custodian, not an approver.
 
-The verdict follows on standard error: verified, incomplete (with what is missing) or FAILED.
+The verdict follows on standard error: verified, incomplete (exit code 8) or FAILED (1).
 With --json --with-verdict, it is also the last line of the output.`,
 		Example: `  # Who had access to db1 on 1 December?
   pim-ssh audit grants --host db1 --since 2026-12-01 --until 2026-12-02
@@ -60,9 +60,9 @@ With --json --with-verdict, it is also the last line of the output.`,
 			case err != nil:
 				return auditlog.PrintFailure(env, err, func(v verdict.Verdict) error { return last.Print(env, v) })
 			case format == "csv":
-				err = auditlog.WriteGrantsCSV(&env.Results, answer.Grants)
+				err = auditlog.WriteGrantsCSV(&env.Results, answer)
 			case isJSON:
-				err = cmp.Or(term.JSONLines(env.Term, answer.Grants), last.Print(env, answer.Verdict, answer.Unenforced...))
+				err = cmp.Or(term.JSONLines(env.Term, auditlog.Rows(answer)), last.Print(env, answer.Verdict, answer.Unenforced...))
 			default:
 				printGrants(env, answer.Grants, all)
 			}

@@ -6,12 +6,14 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -88,12 +90,12 @@ func (l *listing) printSelected(ctx context.Context, flags auditlog.SelectionFla
 	if err != nil {
 		return err
 	}
-	defer printCoverage(l.env, s) // print the covered period last, so that it does not scroll away
-	defer l.flush(reader.NoIndex)
 	s.Late = true
-	return s.Each(func(e event.Event, row summary.Event) error {
+	err = s.Each(func(e event.Event, row summary.Event) error {
 		return l.add(reader.Event{Event: e, Index: row.Index}, row)
 	})
+	l.flush(reader.NoIndex)
+	return cmp.Or(err, checkCoverage(l.env, s))
 }
 
 func (l *listing) add(e reader.Event, row summary.Event) error {
@@ -223,16 +225,16 @@ func sessionOf(r statement.Report) string {
 	return ""
 }
 
-// printCoverage prints the period that a list of events covers, because such a list has no verdict that would say so. It
-// also warns about gaps in the audit log, such as one caused by a restore from backup. The user might otherwise miss a
-// gap, because their filter may hide the restore's own event.
-func printCoverage(env *cli.Env, s *reader.Selection) {
+// checkCoverage prints the period that a list of events covers, because such a list has no verdict that would say so.
+// The list is incomplete if the audit log has a gap in that period, such as one caused by a restore from backup.
+func checkCoverage(env *cli.Env, s *reader.Selection) error {
 	auditlog.PrintPeriod(env, s.Covered())
 	gaps, err := s.LogGaps()
-	if err != nil {
-		env.Term.Warn("cannot tell whether events are missing: %s", err)
-	}
 	for _, gap := range gaps {
 		env.Term.Warn("%s; to check the hosts too, run: pim-ssh audit grants", gap)
 	}
+	if err != nil {
+		return fmt.Errorf("%w: cannot tell whether events are missing: %v", cli.ErrIncomplete, err)
+	}
+	return auditlog.VerdictError(verdict.Of(gaps...), false)
 }

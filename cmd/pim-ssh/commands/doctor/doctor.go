@@ -20,18 +20,14 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "list what the deployment lacks",
 		Long: "Lists what is missing, most important first, with the commands that add it. Replace the words\n" +
 			"in capitals. It changes nothing, and exits with 0 even if something is missing. It fails if the\n" +
-			"brokers are unavailable or a clock is wrong.\n\n" +
+			"brokers are unavailable, a clock is wrong, or the policy has expired or forked.\n\n" +
 			"To check a host, run `pim-hostd doctor` there.",
 		Example: "  pim-ssh doctor",
 		Args:    cli.NoArgs("pim-ssh doctor"),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
 			cluster, err := cli.Read(ctx, c, (*api.Client).Cluster)
-			broken := checkCluster(cluster, err)
-			results := readiness.FindForks(ctx, c, cluster)
-			for i := range results {
-				results[i].Essential = true
-			}
-			results = append(results, readiness.RunChecks(ctx, c)...)
+			broken := checkWorking(c, cluster, err)
+			results := append(readiness.FindForks(ctx, c, cluster), readiness.RunChecks(ctx, c)...)
 			if env.JSON() {
 				return cmp.Or(term.JSONLines(env.Term, results), broken)
 			}
@@ -41,11 +37,16 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 }
 
-// checkCluster returns an error if the brokers are unavailable or a clock is wrong. It ignores other errors, such as
-// the user not being allowed to see the cluster.
-func checkCluster(shown api.Cluster, err error) error {
-	if broker.KindOf(err) == broker.Unavailable || api.IsClockError(err) {
+// checkWorking returns an error if the deployment cannot grant access, or a clock is wrong. err is from reading the
+// cluster, which most users may not see.
+func checkWorking(c *cli.Connection, shown api.Cluster, err error) error {
+	switch {
+	case err != nil && (broker.KindOf(err) != broker.Denied || api.IsClockError(err)):
 		return err
+	case c.Policy().Expires <= c.Clock():
+		return broker.Refusef(broker.Expired, "as a steward: pim-ssh policy renew", "the policy has expired")
+	case shown.Forked != 0:
+		return broker.Refusef(broker.Conflict, "as a steward: pim-ssh policy renew", "the policy has forked")
 	}
 	return shown.CheckClocks()
 }

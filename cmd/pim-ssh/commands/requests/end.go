@@ -20,7 +20,7 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 		Short: "cancel your own request, or end your own grant early",
 		Long: "A pending request is withdrawn. If it has been approved, its grant ends immediately, together with\n" +
 			"its sessions and its extensions. The ID of any of them works, except that the ID of a pending\n" +
-			"extension withdraws only that extension.\n\n" +
+			"extension withdraws only that extension. If a host does not confirm the end, the exit code is 5.\n\n" +
 			"Without an ID, you confirm at a prompt, after picking from a list if several are open.",
 		Example: `  pim-ssh cancel r-7k2mq
   pim-ssh cancel g-7k2mq --why "finished early"
@@ -72,13 +72,14 @@ func RevokeCommand(env *cli.Env) *cobra.Command {
 		Long:  endsGrantHelp + "\nA request that is still pending is denied.",
 		Example: `  pim-ssh revoke g-7k2mq --why "INC-42 is resolved"
 
-  # In a script: fail unless every host confirms within two minutes
+  # Give slow hosts two minutes to confirm
   pim-ssh revoke g-7k2mq --wait 2m`,
 		ValidArgsFunction: cli.CompleteIDs(env, openssh.AllGrants),
 	})
 }
 
-const endsGrantHelp = "The grant ends immediately, with its sessions and its extensions. The ID of any of them works."
+const endsGrantHelp = "The grant ends immediately, with its sessions and its extensions. The ID of any of them works.\n" +
+	"If a host does not confirm that, the exit code is 5."
 
 // endCommand adds the flags, argument check and handler to the withdraw, return or revoke command.
 func endCommand(env *cli.Env, how statement.How, cmd *cobra.Command) *cobra.Command {

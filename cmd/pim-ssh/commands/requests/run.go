@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,9 +18,12 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/openssh"
 	"pim-ssh/cmd/pim-ssh/requestflow"
@@ -42,7 +46,8 @@ func RunCommand(env *cli.Env) *cobra.Command {
 			"joins them. The text stays in the audit log, so put no secret in it.\n\n" +
 			"The exit code is the command's. 125 means that it did not run, so a retry is safe; a command's own\n" +
 			"125 becomes 126. After 255, it may have run. If you stop waiting with --timeout or --no-wait, repeat\n" +
-			"the same target and text to resume. Ctrl-C cancels the request, or ends the command.",
+			"the same target and text to resume. Ctrl-C cancels the request, or ends the command.\n\n" +
+			"Data on standard input is refused with 125, or gives 126 if it arrives after the start.",
 		Example:           "  " + runExample,
 		ValidArgsFunction: cli.CompleteFirst(env, commandTargets),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -93,6 +98,9 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 	}
 	if env.JSON() {
 		return cli.Usage("pim-ssh status --json", "run has no JSON, because its output is the command's")
+	}
+	if err := openssh.CheckNoInput(); err != nil {
+		return err
 	}
 	timeout, err := flags.LongestWait(statement.Day)
 	if err != nil {
@@ -300,6 +308,9 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 	r.filed = granted
 
 	if r.private == nil {
+		if err := r.checkNotStarted(ctx); err != nil {
+			return err
+		}
 		if r.private, _, err = c.NewGrantKey(); err != nil {
 			return err
 		}
@@ -323,10 +334,32 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 		// Ctrl-C also goes to ssh, which can exit before the signal has cancelled ctx.
 		backoff.Sleep(ctx, time.Second)
 	}
+	if !r.mayHaveRun && openssh.CheckNoInput() != nil {
+		c.Term.Warn("the command ran without the data that has since arrived on standard input, and exited with %d", code)
+		code = statement.ExitOwn125
+	}
 	if code == 0 {
 		return nil
 	}
 	return &cli.CommandFailed{Code: code}
+}
+
+// checkNotStarted looks for the command's start in the audit log, because a host that went back to a snapshot has
+// forgotten it.
+func (r *commandRun) checkNotStarted(ctx context.Context) error {
+	activity := reader.NewReports(r.c.Client).Of(r.filed).ReadActivity(ctx)
+	for _, report := range activity.Reports {
+		if summary.IsApprovedRun(report) {
+			r.mayHaveRun = true
+			return fmt.Errorf("%s started the command at %s, and it runs only once", report.Host, r.c.Instant(report.At))
+		}
+	}
+	for _, doubt := range activity.Verdict.Reasons {
+		if doubt.Code == hostverify.ReportsMissing || doubt.Code == reader.ReportUnverified {
+			return broker.Refusef(broker.Unavailable, "repeat this command", "cannot check whether the command has already run: %s", doubt.Text)
+		}
+	}
+	return nil
 }
 
 // end withdraws the request or returns the grant, also after Ctrl-C.

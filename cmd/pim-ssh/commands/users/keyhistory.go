@@ -39,7 +39,9 @@ func describeKeys(ctx context.Context, c *cli.Connection, d userview.Description
 			}
 			return nil
 		})
-		err = cmp.Or(err, auditlog.VerdictError(checked, false))
+		if checked.State != verdict.Incomplete {
+			err = cmp.Or(err, auditlog.VerdictError(checked, false))
+		}
 	}
 
 	for _, key := range d.Keys {

@@ -243,7 +243,7 @@ func (a *auditViews) saveGrants(w http.ResponseWriter, r *http.Request) {
 		if answer.Verdict.State != verdict.Verified {
 			auditlog.PrintVerdict(c.Env, answer.Verdict, "the list of grants", "pim-ssh audit grants --json")
 		}
-		return auditlog.WriteGrantsCSV(&file, answer.Grants)
+		return auditlog.WriteGrantsCSV(&file, answer)
 	})
 
 	for _, warning := range warnings { // the CSV cannot hold warnings, so print them in the terminal

@@ -69,6 +69,17 @@ func (o outcome) messages() string { return o.earlier + o.stderr }
 
 func (o outcome) String() string { return fmt.Sprintf("exit %d\n%s%s", o.code, o.stdout, o.messages()) }
 
+const (
+	exitTimedOut   = 5
+	exitIncomplete = 8
+)
+
+// isDone reports whether a command did its work. Hosts and brokers are often down, so the end of a grant may be
+// unconfirmed, and an audit's answer incomplete.
+func (o outcome) isDone() bool {
+	return o.code == 0 || o.code == exitIncomplete || (o.code == exitTimedOut && o.command == "pim-ssh cancel")
+}
+
 func (o outcome) err() error {
 	if o.code == 0 {
 		return nil
@@ -237,7 +248,7 @@ func (pc *computer) do(format string, args ...any) outcome {
 func (pc *computer) retryWithHints(line string, hints *int) outcome {
 	for {
 		o := pc.try("%s", line)
-		if o.code == 0 {
+		if o.isDone() {
 			return o
 		}
 		if pc.c.isCausedByOtherStep(o) && *hints > 0 {

@@ -3,6 +3,7 @@
 package company
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -208,7 +209,7 @@ func (c *company) ask(q auditQuestion, command string, compare func([]auditLine)
 		}
 		switch {
 		case !isEmpty && lines[len(lines)-1].Verdict.State == "verified":
-			if err := compare(lines); err != nil {
+			if err := cmp.Or(compare(lines), o.err()); err != nil {
 				c.fail(name+" is verified, but wrong", fmt.Sprintf("%v\n%s", err, o))
 			}
 			c.markReached(name + " is verified")
@@ -324,7 +325,7 @@ func (c *company) askEvidence(q auditQuestion) {
 func (c *company) askEvents(q auditQuestion) {
 	q.host = ""
 	o := c.audit("audit list --json " + q.flags())
-	if o.code != 0 && o.code != broker.Missing.ExitCode() {
+	if !o.isDone() && o.code != broker.Missing.ExitCode() {
 		c.fail("audit list fails", o)
 	}
 	var grants, blocks []string

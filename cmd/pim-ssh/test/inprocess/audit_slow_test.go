@@ -33,8 +33,8 @@ func TestAnOwnedBrokerAmongThreeIsNamed(t *testing.T) {
 	}{
 		"is honest":           {honest, "b2", false, 0, ""},
 		"is one event behind": {shorter, "b2", false, 0, ""},
-		"does not answer":     {honest, "b2", true, 0, "broker b2 is not responding"},
-		"is one event ahead":  {longer, "b2", false, 0, ""},
+		"does not answer":     {honest, "b2", true, 8, "broker b2 is not responding"},
+		"is one event ahead":  {longer, "b2", false, 8, "only b2 signed"},
 		"forks its log":       {other, "b2", false, 1, "the audit log of b2: checkpoint: one of the first"},
 		"signs with another key": {honest, "none", false, 1,
 			"the audit log of b2: checkpoint: not signed by any broker's log key"},

@@ -61,7 +61,7 @@ func TestOneBrokerAmongThreeHidesNoGrant(t *testing.T) {
 	three := startThreeBrokers(t)
 	honest, padded, grant := three.withoutErin()
 	three.publishAll(honest)
-	if out, stderr, code := three.user("frank").Run("audit", "grants", "--since", "1d"); code != 0 || !strings.Contains(out, "erin") {
+	if out, stderr, code := three.user("frank").Run("audit", "grants", "--since", "1d"); code != 8 || !strings.Contains(out, "erin") {
 		t.Fatalf("honest brokers: exit %d\n%s%s", code, out, stderr)
 	}
 	padded.publish(three.dirs["b2"], three.logs["b2"])
@@ -113,7 +113,7 @@ func TestOneBrokersIndexHidesNoGrant(t *testing.T) {
 				three.index[name] = indexOf(all...)
 			}
 			three.index[liar] = lie
-			if out, stderr, code := three.user("frank").Run("audit", "grants", "--person", "erin"); code != 0 || !strings.Contains(out, "erin") {
+			if out, stderr, code := three.user("frank").Run("audit", "grants", "--person", "erin"); code != 8 || !strings.Contains(out, "erin") {
 				t.Errorf("%s's index omits the grant: exit %d\n%s%s", liar, code, out, stderr)
 			}
 		}
@@ -133,9 +133,9 @@ func TestEveryVerdictNamesABrokerThatWasNotCompared(t *testing.T) {
 		{"audit", "play", "--since", "1d", "--list"},
 		{"audit", "report", "--out", filepath.Join(dir, "report.html")},
 		{"audit", "evidence", "--since", "1d", "--out"},
-		{"audit", "evidence", "verify", filepath.Join(dir, "4-0"), "--deployment", three.chain.Deployment().String()},
+		{"audit", "evidence", "verify", filepath.Join(dir, "4-8"), "--deployment", three.chain.Deployment().String()},
 	} {
-		for want, flag := range []string{"--json", "--require-complete"} {
+		for flag, want := range map[string]int{"--json": 8, "--require-complete": 1} {
 			line := slices.Clone(words)
 			if line[len(line)-1] == "--out" {
 				line = append(line, filepath.Join(dir, fmt.Sprint(i, "-", want)))

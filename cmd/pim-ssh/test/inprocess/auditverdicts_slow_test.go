@@ -73,6 +73,8 @@ func TestEveryReadingCommandGivesTheSameVerdict(t *testing.T) {
 						want = 1
 					} else if isRequired {
 						want = 0
+					} else if want == 0 && c.state == verdict.Incomplete {
+						want = 8
 					}
 					words := strings.Fields("audit " + command.line + " " + flags)
 					for i, word := range words {

@@ -42,7 +42,7 @@ func newClosedGrant(t *testing.T) closedGrant {
 // writeEvidence returns a new folder with the grant's evidence.
 func (g closedGrant) writeEvidence(t *testing.T) string {
 	dir := filepath.Join(t.TempDir(), "evidence")
-	if out, stderr, code := g.frank.Run("audit", "evidence", g.id, "--out", dir); code != 0 {
+	if out, stderr, code := g.frank.Run("audit", "evidence", g.id, "--out", dir); code != 0 && code != 8 {
 		t.Fatalf("audit evidence: exit %d\n%s%s", code, out, stderr)
 	}
 	return dir

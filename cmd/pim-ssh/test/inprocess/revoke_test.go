@@ -149,7 +149,7 @@ func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
 				o := startLyingBroker(t, c.byLabel)
 				u := o.user(person)
 				c.change(o, u)
-				_, stderr, code := u.Run(command, o.id, "--wait", map[int]string{0: "1m", 5: "4s"}[c.code])
+				_, stderr, code := u.Run(append([]string{command, o.id}, map[int][]string{0: {"--wait", "1m"}}[c.code]...)...)
 				if code != c.code || !regexp.MustCompile(c.want).MatchString(stderr) {
 					t.Errorf("exit %d\n%s", code, stderr)
 				}
@@ -182,7 +182,7 @@ func TestNoCommandTakesAConfirmationFromTheBroker(t *testing.T) {
 		"status":                     unconfirmed,
 		"status --json":              inJSON,
 		"status --json --all":        inJSON,
-		"revoke ID":                  `confirmed by 1 of 2 hosts \(db1\); 2 open sessions ended\n(.*\n)*.*` + unconfirmed,
+		"revoke ID --wait 5s":        `confirmed by 1 of 2 hosts \(db1\); 2 open sessions ended\n(.*\n)*.*` + unconfirmed,
 		"revoke ID --no-wait --json": inJSON,
 	} {
 		t.Run(line, func(t *testing.T) {
@@ -190,7 +190,7 @@ func TestNoCommandTakesAConfirmationFromTheBroker(t *testing.T) {
 			o := startLyingBroker(t, false)
 			o.showRevoked()
 			stdout, stderr, code := o.user("alice").Run(strings.Fields(strings.Replace(line, "ID", o.id, 1))...)
-			if code != 0 || !regexp.MustCompile(want).MatchString(stdout+stderr) {
+			if (code != 0) != strings.Contains(line, " --wait") || !regexp.MustCompile(want).MatchString(stdout+stderr) {
 				t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 			}
 		})

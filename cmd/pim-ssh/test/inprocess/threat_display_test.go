@@ -123,7 +123,7 @@ func TestThreatNoHostSpeaksForAnothersGrant(t *testing.T) {
 		Command: "/usr/bin/shred /dev/sda"}))
 	b.publish(dir, s.log)
 	out, stderr, code := frank.Run("audit", "show", string(stem.Request()), "--dir", dir)
-	if code != 0 || !strings.Contains(out, "web1 is not covered by it, but reported: sudo ran: /usr/bin/shred") {
+	if code != 8 || !strings.Contains(out, "web1 is not covered by it, but reported: sudo ran: /usr/bin/shred") {
 		t.Errorf("exit %d\n%s%s", code, out, stderr)
 	}
 }

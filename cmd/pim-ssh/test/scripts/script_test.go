@@ -344,11 +344,14 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// eventually implements "eventually TEXT COMMAND...". It repeats a command until it succeeds and its stdout contains
-// TEXT.
+// eventually implements "eventually TEXT COMMAND...". It repeats a command until it succeeds or gives an incomplete
+// answer, and its stdout contains TEXT.
 func eventually(ts *testscript.TestScript, _ bool, args []string) {
 	err := clitest.WaitFor(func() bool {
-		return ts.Exec(args[1], args[2:]...) == nil && strings.Contains(ts.ReadFile("stdout"), args[0])
+		err := ts.Exec(args[1], args[2:]...)
+		ended, _ := errors.AsType[*exec.ExitError](err)
+		hasAnswered := err == nil || (ended != nil && ended.ExitCode() == 8)
+		return hasAnswered && strings.Contains(ts.ReadFile("stdout"), args[0])
 	})
 	if err != nil {
 		ts.Fatalf("%v never printed %q: %v", args[1:], args[0], err)

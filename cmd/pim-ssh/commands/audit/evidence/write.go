@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,12 +84,7 @@ func write(ctx context.Context, env *cli.Env, s *reader.Selection, dir string, a
 	if err != nil {
 		return err
 	}
-	// The command succeeds once the folder is written, even if the evidence shows a problem. The verdict sets the exit
-	// code only with --require-complete.
-	if err := printWritten(env, dir, v, allReports); err != nil || !requireComplete {
-		return err
-	}
-	return auditlog.VerdictError(v.Verdict, true)
+	return cmp.Or(printWritten(env, dir, v, allReports), auditlog.VerdictError(v.Verdict, requireComplete))
 }
 
 func printWritten(env *cli.Env, dir string, v evidence.Verdict, allReports bool) error {
