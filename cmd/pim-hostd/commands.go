@@ -127,7 +127,7 @@ var enforceCommand = program.Command{
 			}
 			// If planning fails, skip the confirmation. enforceHere reports that error below.
 			if f, err := planHere(config{}); err == nil && !enforce.Enforcing() && os.Getenv(unattendedVariable) == "" {
-				if err := confirmRisk(invite.CheckRoles(f.doc, f.host, f.labels), nil, !*yes); err != nil {
+				if err := confirmRisk(errors.Join(invite.CheckRoles(f.doc, f.host, f.labels), f.checkWayBack(ctx)), nil, !*yes); err != nil {
 					return err
 				}
 			}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -48,17 +49,15 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, befo
 		fmt.Fprintf(w, "  break-glass, with %d of the custodian keys (%s): pim-ssh breakglass open %s --key FILE\n", b.Needed,
 			text.Join(lists.SortedKeys(b.Custodians), ", "), f.host)
 	}
-	// Suggest the console only if root can really log in there. Pass an empty plan, because with the real plan
-	// CheckConsole would hide any problem that is listed under "accept" in host.yaml.
-	if f.plan.Console != policy.ConsoleRefuses && doctor.CheckConsole(ctx, configfiles.Plan{}, time.Now()) == nil {
+	if f.isConsoleOpen(ctx) {
 		fmt.Fprintln(w, "  log in with root's password at this machine's console")
 	}
 	fmt.Fprintln(w, "  once you are in, to undo all of this: sudo pim-hostd observe")
 
 	if f.plan.Breakglass == nil {
 		fmt.Fprintf(warn, "pim-hostd: the policy has no break-glass custodians, so while the brokers or the agent "+
-			"are down, %s\n"+
-			"  try: pim-ssh breakglass keygen NAME, once for each custodian\n", f.lockedOut())
+			"are down, nobody can become root on %s over ssh\n"+
+			"  try: pim-ssh breakglass keygen NAME, once for each custodian\n", f.host)
 	}
 	for _, closed := range doctor.CheckConsole(ctx, f.plan, time.Now()) {
 		fmt.Fprintf(warn, "pim-hostd: %s\n", closed.What)
@@ -68,12 +67,19 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, befo
 	}
 }
 
-// lockedOut describes the access that is lost in an outage if the policy has no custodians.
-func (f hostPlan) lockedOut() string {
-	if f.plan.Console == policy.ConsoleRefuses {
-		return fmt.Sprintf("nobody can become root on %s, not even at its console", f.host)
+// isConsoleOpen reports whether root can really log in at the console. It passes an empty plan, because with the real
+// plan CheckConsole would hide any problem that is listed under "accept" in host.yaml.
+func (f hostPlan) isConsoleOpen(ctx context.Context) bool {
+	return f.plan.Console != policy.ConsoleRefuses && doctor.CheckConsole(ctx, configfiles.Plan{}, time.Now()) == nil
+}
+
+// checkWayBack returns an error if nobody could become root here during an outage.
+func (f hostPlan) checkWayBack(ctx context.Context) error {
+	if f.plan.Breakglass != nil || f.isConsoleOpen(ctx) {
+		return nil
 	}
-	return fmt.Sprintf("nobody can become root on %s over ssh", f.host)
+	return errors.New("the policy has no break-glass custodians, and root cannot log in at the console, so nobody could " +
+		"become root while the brokers or the agent are down; to add custodians, see: pim-ssh doctor")
 }
 
 // printCrontabs tells root how to manage the cron jobs of the accounts that enforce adds to cron.deny.

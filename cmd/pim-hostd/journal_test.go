@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -87,13 +88,16 @@ func newKeyText(t *testing.T) statement.Key {
 }
 
 // If the policy has no custodians and the console refuses root, nobody has a way in.
-func TestFirstEnforceWarnsIfNobodyCanBecomeRoot(t *testing.T) {
+func TestTheFirstEnforceNeedsAWayBackIn(t *testing.T) {
 	f := hostPlan{host: "db1", plan: configfiles.Plan{Console: policy.ConsoleRefuses}, doc: &policy.Document{}}
-	var output, warnings strings.Builder
-	f.printFirstEnforce(t.Context(), &output, &warnings, hostUse{})
-	if !strings.Contains(warnings.String(), "nobody can become root on db1, not even at its console") ||
-		strings.Contains(output.String(), "root's password") {
-		t.Errorf("%s\n%s", &output, &warnings)
+	var output strings.Builder
+	f.printFirstEnforce(t.Context(), &output, io.Discard, hostUse{})
+	if err := f.checkWayBack(t.Context()); err == nil || strings.Contains(output.String(), "root's password") {
+		t.Errorf("%v\n%s", err, &output)
+	}
+	f.plan.Breakglass = &policy.Breakglass{}
+	if err := f.checkWayBack(t.Context()); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -107,8 +109,8 @@ func standingHere(ctx context.Context) error {
 	for _, item := range found.Standing {
 		fmt.Fprintln(stdout, hostprivileges.Readable(item.String()))
 	}
-	for _, why := range append(found.Failed, found.Snapshot.LeftOut...) {
-		fmt.Fprintln(os.Stderr, "pim-hostd: not scanned:", why)
+	if unscanned := append(found.Failed, found.Snapshot.LeftOut...); len(unscanned) > 0 {
+		return errors.New("the list is incomplete; not scanned:\n  " + strings.Join(unscanned, "\n  "))
 	}
 	return nil
 }
