@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -47,7 +48,8 @@ func (b Blocks) with(other Blocks) Blocks {
 // Commands returns the `pim-ssh block` command for each block.
 func (b Blocks) Commands() (commands []string) {
 	for _, one := range b.Keys {
-		commands = append(commands, blockCommand(one.Key.Fingerprint(), "--why", fmt.Sprintf("%s: %s", one.Of, one.Why)))
+		why := fmt.Sprintf("%s: %s", cmp.Or(one.Of, "unknown user"), one.Why)
+		commands = append(commands, blockCommand(one.Key.Fingerprint(), "--why", why))
 	}
 	for _, one := range b.Subjects {
 		if one.Subject == "" {
@@ -89,6 +91,8 @@ type savedBlocks struct {
 	Blocks `json:",embed"`
 	Epoch  uint64 `json:"epoch"`
 	Lost   Blocks `json:"lost_blocks"` // the blocks of earlier epochs that have not been repeated
+	// Releases 0.6.0 and 0.7.0 saved each lost block as a command, under its key, ISSUER:SUBJECT or workload identity.
+	LostCommands map[string]string `json:"lost,omitempty"`
 
 	path string
 }
@@ -102,7 +106,26 @@ func load(env *cli.Env) (saved savedBlocks) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		env.Term.Warn("cannot tell which blocks a restore loses, because %s is unreadable: %s", saved.path, err)
 	}
+	saved.convertCommands()
 	return saved
+}
+
+func (s *savedBlocks) convertCommands() {
+	for _, id := range lists.SortedKeys(s.LostCommands) {
+		const why = "lost in a restore"
+		name, _, _ := strings.Cut(strings.TrimPrefix(s.LostCommands[id], "pim-ssh block "), " ")
+		lost := api.BlockedSubject{Of: statement.Person(name), Why: why}
+		if issuer, subject, isUser := strings.Cut(id, ":"); isUser {
+			lost.Issuer = statement.IssuerName(issuer)
+			lost.Subject = subject
+		}
+		if key, err := statement.ParseKey(id); err == nil {
+			s.Lost.Keys = append(s.Lost.Keys, broker.BlockedKey{Key: key, Why: why})
+		} else {
+			s.Lost.Subjects = append(s.Lost.Subjects, lost)
+		}
+	}
+	s.LostCommands = nil
 }
 
 func (s savedBlocks) write(env *cli.Env) {
