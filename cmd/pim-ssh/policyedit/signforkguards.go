@@ -118,7 +118,6 @@ func (j joined) warnOfUnseenRevision(ctx context.Context, r Revision) {
 // copy of the policy.
 func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r Revision) {
 	warnOfReturningKeys(env, r.before, r.doc)
-	warnOfReusedNames(env, r.before, r.doc)
 	WarnOfRemovedKeys(ctx, env, j.connection(), r.before.Current(), r.doc)
 	warnOfUnblocking(ctx, j.connection(), r.before.Current(), r.doc)
 	warnOfPoolImages(env, r.before.Current(), r.doc)

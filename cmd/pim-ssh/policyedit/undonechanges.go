@@ -3,9 +3,7 @@ package policyedit
 import (
 	"context"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lists"
@@ -83,15 +81,6 @@ func (j joined) checkUndoing(ctx context.Context, env *cli.Env, chain policy.Cha
 		"the file would undo published changes, so nothing was signed")
 }
 
-func usersOnlyIn(doc, other *policy.Document) (count int) {
-	for name := range doc.People {
-		if _, isListed := other.People[name]; !isListed {
-			count++
-		}
-	}
-	return count
-}
-
 // warnOfReturningKeys warns about keys that an earlier revision removed and that the new revision lists again.
 func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	for _, person := range lists.SortedKeys(next.People) {
@@ -100,21 +89,6 @@ func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document
 				env.Term.Warn("this restores key %s of %s, which revision %d removed", key.Fingerprint(), person,
 					last+1)
 			}
-		}
-	}
-}
-
-// warnOfReusedNames warns if a new user has the same name as a former user. Brokers store TOTP secrets by user name, so
-// the new user would inherit the former user's secret.
-func warnOfReusedNames(env *cli.Env, chain policy.Chain, next *policy.Document) {
-	if next.Revision == 1 || usersOnlyIn(next, chain.Current()) == 0 {
-		return
-	}
-	for _, user := range slices.Compact(slices.Sorted(maps.Values(chain.LastOwners()))) {
-		_, wasListed := chain.Current().People[user]
-		if _, isListed := next.People[user]; isListed && !wasListed {
-			env.Term.Warn("warning: there was a user %s before, whose TOTP secret, if any, is kept; if this is somebody else, "+
-				"choose another name, or run: pim-ssh account totp reset %[1]s --why \"…\"", user)
 		}
 	}
 }
