@@ -86,8 +86,8 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 	why := "the grant has expired"
 	switch {
 	case g.EndedEarly() && g.Tombstone.How == storage.EndedByRevoke:
-		why = "it was revoked, or you or an approver was blocked or lost a role; to see why and what to do, run on your " +
-			"computer: pim-ssh show " + string(g.ID)
+		why = "it was revoked, or ended by a block of you or an approver, a policy change or a restore; for the cause and " +
+			"the next step, run on your computer: pim-ssh show " + string(g.ID)
 	case g.EndedEarly():
 		why = "ended by " + string(g.Tombstone.How)
 	case refused != nil:

@@ -60,7 +60,7 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 		return !hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(x.pam, sudoAccount("alice")).Allow
 	})
 	for sentence, s := range shells {
-		want := "pim-ssh: " + string(stem.Grant()) + " ends now: it was revoked, or you or an approver was blocked"
+		want := "pim-ssh: " + string(stem.Grant()) + " ends now: it was revoked, or ended by a block of you or an approver"
 		wait.For(t, sentence+" is told", func() bool { return strings.Contains(s.Output(), want) })
 	}
 	x.passTime(expiry.HangUpAfter)
