@@ -16,7 +16,7 @@ import (
 )
 
 // CheckLogins finds problems that make logins fail despite a grant. The agent blocks no access because of these
-// findings.
+// findings, except commands if a check cannot finish.
 func CheckLogins(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil

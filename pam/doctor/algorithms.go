@@ -60,7 +60,9 @@ func checkHostKeys(ctx context.Context, p HostState) []Finding {
 	keys, err := (&hostkeys.Reader{Server: s}).Read(ctx)
 	switch {
 	case err != nil && !errors.Is(err, hostkeys.ErrNoKey):
-		return finding.CannotRead("/etc/ssh", err)
+		found := finding.CannotRead("/etc/ssh", err)
+		found[0].Withholds = finding.Parts(finding.Commands) // the checks of logins and sudo do not need the keys
+		return found
 	case slices.ContainsFunc(keys, func(key statement.Key) bool { return accepts(have, "HostKeyAlgorithms", key) }):
 		return nil
 	}

@@ -6,8 +6,10 @@ import (
 	"context"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
@@ -15,7 +17,7 @@ import (
 
 // CheckCommands finds the accounts in which a login may not be limited to one command. That needs what recording needs,
 // and leaves no room for doubt: the agent can end a login that is not recorded, but cannot undo another command. The
-// findings are only warnings, because nobody may ever request a command on this host.
+// findings are only warnings, because nobody may ever request a command on this host, unless a role allows nothing else.
 func CheckCommands(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil || len(p.host().Logins) == 0 {
 		return nil
@@ -34,8 +36,22 @@ func CheckCommands(ctx context.Context, p HostState) []Finding {
 	for i, f := range found {
 		found[i] = finding.New(finding.CommandsRefused, f.Where, "pim-ssh run is refused: "+f.What, f.Next)
 		found[i].Account = f.Account
+		if p.needsCommands(f.Account) {
+			found[i].Kind = finding.Unfit
+		}
 	}
 	return finished(finding.Distinct(found))
+}
+
+// needsCommands reports whether a role with commands_only gives the account on this host. An empty account means any.
+func (p HostState) needsCommands(account statement.Account) bool {
+	for _, role := range p.Chain.Current().Roles {
+		givesAccount := account == "" || slices.Contains(role.Accounts, account)
+		if role.CommandsOnly && givesAccount && role.Hosts.Selects(p.Host.Name, p.Host.Labels) {
+			return true
+		}
+	}
+	return false
 }
 
 // knownShell matches the system's shells that run only their -c argument, and find a user's startup files through HOME.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest/ostest"
@@ -90,6 +91,22 @@ func TestCheckCommands(t *testing.T) {
 }
 
 // sshd starts pim-record as `SHELL -c "pim-record command"`. A shell that ignores -c reads the client's input instead.
+func TestAHostThatRefusesARoleForCommandsIsNotReady(t *testing.T) {
+	ostest.Run(t, ostest.Cases{"postgres has an unknown shell": func(o *ostest.OS) {
+		withTools(o, "getent", "id")
+		o.Replace("/etc/passwd", "/home/postgres:/bin/sh", "/home/postgres:/usr/bin/env")
+		found := CheckCommands(o.Context(), enrolled(o, func(doc *policy.Document) {
+			role := doc.Roles["db-admin"]
+			role.CommandsOnly = true
+			role.Sudo = nil
+			doc.Roles["db-admin"] = role
+		}))
+		if len(found) != 1 || found[0].Kind != finding.Unfit {
+			o.Errorf("got %+v, want one finding of the kind unfit", found)
+		}
+	}})
+}
+
 func TestACommandNeedsAKnownShell(t *testing.T) {
 	cases := ostest.Cases{}
 	for shell, isKnown := range map[string]bool{

@@ -109,7 +109,7 @@ func (s *scanner) findStores(ctx context.Context, accounts system.Passwd, tops [
 }
 
 func (s *scanner) isInstalled(file string) bool {
-	return slices.ContainsFunc(append([]string{"/etc/systemd/system"}, programDirs...), func(dir string) bool {
+	return slices.ContainsFunc(append([]string{"/etc/systemd/system", "/opt/bin", "/opt/rke2/bin"}, programDirs...), func(dir string) bool {
 		_, err := s.realPath(dir + "/" + file)
 		return err == nil
 	})
