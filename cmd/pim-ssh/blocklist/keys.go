@@ -48,9 +48,9 @@ func (typed Change) ApplyToKeys(ctx context.Context, c *cli.Connection) (stateme
 // example, after a key is stolen and replaced, the user is unblocked so that SSO works again. The stolen key must stay
 // blocked, because it may still be in authorized_keys files.
 func withoutReplaced(c *cli.Connection, of statement.Person, keys []statement.Key) (current []statement.Key) {
-	_, isListed := c.Policy().People[of]
+	listed := revisionsListing(c.Chain(), of)
 	for _, key := range keys {
-		if !isListed || c.Policy().HoldsKeyOrPasskey(of, key) || isWaiting(c, key) {
+		if len(listed) == 0 || listed[0].HoldsKeyOrPasskey(of, key) || isWaiting(c, key) {
 			current = append(current, key)
 		} else {
 			c.Term.Info("%s stays blocked, because the policy has replaced it; to unblock it, give its fingerprint", key.Fingerprint())

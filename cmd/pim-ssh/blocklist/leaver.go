@@ -30,10 +30,7 @@ type Leaver struct {
 // a change of name.
 func FindLeaver(chain policy.Chain, next *policy.Document, user statement.Person, pending ...*policy.Document) Leaver {
 	l := Leaver{User: user}
-	history := lists.Keep(slices.Collect(chain.Versions(1, policy.TopicUser(user))), func(doc *policy.Document) bool {
-		_, isListed := doc.People[user]
-		return isListed
-	})
+	history := revisionsListing(chain, user)
 	for _, doc := range slices.Concat(pending, history) {
 		l.Keys = slices.Concat(l.Keys, doc.People[user].Keys, doc.People[user].Passkeys)
 	}
@@ -53,6 +50,14 @@ func FindLeaver(chain policy.Chain, next *policy.Document, user statement.Person
 		})
 	}
 	return l
+}
+
+// revisionsListing returns a revision for each version of a user's entry, newest first.
+func revisionsListing(chain policy.Chain, user statement.Person) []*policy.Document {
+	return lists.Keep(slices.Collect(chain.Versions(1, policy.TopicUser(user))), func(doc *policy.Document) bool {
+		_, isListed := doc.People[user]
+		return isListed
+	})
 }
 
 // DroppedBy returns the users whom the next revision drops, except those who have nothing to block.
@@ -132,6 +137,9 @@ func WarnOfSpared(c *cli.Connection, spared []Leaver) {
 		c.Term.Warn("%s is NOT blocked, because %s; once the revision is in effect, a steward runs:", l.User, reason)
 		for _, key := range l.Keys {
 			c.Term.Warn(`  pim-ssh block %s --why "…"`, key.Fingerprint())
+		}
+		for _, s := range l.Subjects {
+			c.Term.Warn(`  pim-ssh block %s@%s --subject %s --why "…"`, l.User, s.Issuer, cli.ShellWord(s.Subject))
 		}
 	}
 }

@@ -72,7 +72,7 @@ func EndByID(ctx context.Context, c *cli.Connection, how statement.How, id strin
 
 	mustBeGrant := flags.mustBeGrant(id)
 	if how == statement.Revoke && related.last(c.Clock()) == nil {
-		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending && !mustBeGrant {
+		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending && (err != nil || !mustBeGrant) {
 			return err
 		}
 	}
