@@ -129,8 +129,7 @@ func (s *script) publishProviderCases(ts *testscript.TestScript, cases []provide
 	}
 	ts.Check(os.WriteFile(ts.MkAbs("policy.yaml"), []byte(text+issuers), 0o600))
 	s.as(ts, false, []string{"dave"})
-	ts.Check(ts.Exec("pim-ssh", "policy", "propose", "--yes", "--allow-unreadable"))
-	ts.Check(ts.Exec("pim-ssh", "policy", "renew", "--upgrade", "--yes", "--allow-unreadable"))
+	ts.Check(ts.Exec("pim-ssh", "policy", "propose", "--yes", "--if-revision", s.newestRevision(ts)))
 	ts.Check(os.RemoveAll(ts.MkAbs("table.chain")))
 	ts.Check(ts.Exec("pim-ssh", "policy", "chain", "--out", "table.chain"))
 }

@@ -38,13 +38,18 @@ func (s *script) revise(ts *testscript.TestScript, _ bool, args []string) {
 		environment[key] = ts.Getenv(key)
 	}
 	s.as(ts, false, []string{"dave"})
-	ts.Check(ts.Exec("pim-ssh", "policy", "show", "--replace", "--out", filepath.Join(s.work, "dev", "shown.yaml")))
-	ts.Check(ts.Exec("pim-ssh", "policy", "sign", revised, "--yes", "--if-revision", strings.TrimSpace(ts.ReadFile("stdout")),
+	ts.Check(ts.Exec("pim-ssh", "policy", "sign", revised, "--yes", "--if-revision", s.newestRevision(ts),
 		"--out", filepath.Join(s.work, "revised.chain")))
 	ts.Check(ts.Exec("pim-ssh", "policy", "apply", filepath.Join(s.work, "revised.chain")))
 	for key, value := range environment {
 		ts.Setenv(key, value)
 	}
+}
+
+// newestRevision returns the number for --if-revision, which lets a file replace whatever was published before.
+func (s *script) newestRevision(ts *testscript.TestScript) string {
+	ts.Check(ts.Exec("pim-ssh", "policy", "show", "--replace", "--out", filepath.Join(s.work, "dev", "shown.yaml")))
+	return strings.TrimSpace(ts.ReadFile("stdout"))
 }
 
 // withSecurityKeys returns the policy with a simulated security key added for alice, bob, carol, erin and gwen.
