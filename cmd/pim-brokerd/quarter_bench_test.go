@@ -24,7 +24,7 @@ func TestTheReportOfAGeneratedQuarterIsVerified(t *testing.T) {
 	frank := auditorOf(t, q)
 	frank.says(0, "none refused by the brokers; 10 grants", "audit", "verify", "--dir", q.Dir, "--require-complete")
 	frank.mustRun(0, "audit", "report", "--quarter", q.Name, "--dir", q.Dir, "--require-complete")
-	grants := frank.mustRun(0, "audit", "grants", "--since", q.Start.String(), "--dir", q.Dir, "--json")
+	grants := frank.mustRun(0, "audit", "grants", "--since", q.Start.String(), "--until", q.End.String(), "--dir", q.Dir, "--json")
 	if runs := strings.Count(grants, "BECOME-SUCCESS"); runs != 10*logtest.RunsPerGrant {
 		t.Errorf("the log has %d sudo runs, want %d", runs, 10*logtest.RunsPerGrant)
 	}

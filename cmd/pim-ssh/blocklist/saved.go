@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -48,8 +48,7 @@ func (b Blocks) with(other Blocks) Blocks {
 // Commands returns the `pim-ssh block` command for each block.
 func (b Blocks) Commands() (commands []string) {
 	for _, one := range b.Keys {
-		why := fmt.Sprintf("%s: %s", cmp.Or(one.Of, "unknown user"), one.Why)
-		commands = append(commands, blockCommand(one.Key.Fingerprint(), "--why", why))
+		commands = append(commands, blockCommand(one.Key.Fingerprint(), "--why", fmt.Sprintf("%s: %s", one.Of, one.Why)))
 	}
 	for _, one := range b.Subjects {
 		if one.Subject == "" {
@@ -106,26 +105,7 @@ func load(env *cli.Env) (saved savedBlocks) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		env.Term.Warn("cannot tell which blocks a restore loses, because %s is unreadable: %s", saved.path, err)
 	}
-	saved.convertCommands()
 	return saved
-}
-
-func (s *savedBlocks) convertCommands() {
-	for _, id := range lists.SortedKeys(s.LostCommands) {
-		const why = "lost in a restore"
-		name, _, _ := strings.Cut(strings.TrimPrefix(s.LostCommands[id], "pim-ssh block "), " ")
-		lost := api.BlockedSubject{Of: statement.Person(name), Why: why}
-		if issuer, subject, isUser := strings.Cut(id, ":"); isUser {
-			lost.Issuer = statement.IssuerName(issuer)
-			lost.Subject = subject
-		}
-		if key, err := statement.ParseKey(id); err == nil {
-			s.Lost.Keys = append(s.Lost.Keys, broker.BlockedKey{Key: key, Why: why})
-		} else {
-			s.Lost.Subjects = append(s.Lost.Subjects, lost)
-		}
-	}
-	s.LostCommands = nil
 }
 
 func (s savedBlocks) write(env *cli.Env) {
@@ -142,12 +122,13 @@ func Save(ctx context.Context, c *cli.Connection) {
 		return
 	}
 	lost, _ := Lost(ctx, c)
-	commands := lost.Commands()
+	saved := load(c.Env)
+	commands := append(lost.Commands(), slices.Sorted(maps.Values(saved.LostCommands))...)
 	for _, command := range commands {
 		c.Term.Warn("a restore may have lost this block: %s", command)
 	}
 	if len(commands) > 0 {
-		c.Term.Warn("to repeat them: pim-ssh cluster restore --finish; to forget them, delete %s", load(c.Env).path)
+		c.Term.Warn("repeat the blocks that you still need; to forget the others, delete %s", saved.path)
 	}
 }
 
@@ -171,6 +152,13 @@ func Lost(ctx context.Context, c *cli.Connection) (Blocks, error) {
 	saved.Blocks = Blocks{keys, subjects}
 	saved.Epoch = search.Position.Epoch
 	saved.Lost = saved.Lost.without(saved.Blocks)
+	for _, b := range keys {
+		delete(saved.LostCommands, string(b.Key))
+	}
+	for _, b := range subjects {
+		delete(saved.LostCommands, string(b.Of))
+		delete(saved.LostCommands, string(b.Issuer)+":"+b.Subject)
+	}
 	saved.write(c.Env)
 	return saved.Lost, nil
 }

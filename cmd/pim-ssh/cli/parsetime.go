@@ -51,15 +51,14 @@ func (e *Env) ParseTime(typed string, use TimeUse) (statement.Time, error) {
 	}
 
 	// If Go cannot read TZ, it silently uses a local zone that is called UTC.
-	zone := strings.TrimPrefix(e.Getenv("TZ"), ":")
-	if at.Location() == time.Local && time.Local.String() == "UTC" && !utcNames().MatchString(zone) {
+	if at.Location() == time.Local && time.Local.String() == "UTC" && !utcNames().MatchString(e.Getenv("TZ")) {
 		return 0, Usage("set TZ to a name such as Asia/Tokyo, or write the time like 2027-01-31T22:00:00+09:00",
-			"%q is a local time, but TZ=%s is not a known time zone", typed, zone)
+			"%q is a local time, but TZ=%s is not a known time zone", typed, e.Getenv("TZ"))
 	}
 	return max(1, statement.TimeOf(at)), nil
 }
 
-var utcNames = text.LazyRegexp(`^(UTC0?)?$`)
+var utcNames = text.LazyRegexp(`^:?(UTC0?)?$`)
 
 var daysFromToday = map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
 

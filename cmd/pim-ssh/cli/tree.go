@@ -123,7 +123,7 @@ func suggestions(cmd *cobra.Command, typed string) []string {
 // flagError turns a flag parsing error into a usage error. If an unknown subcommand precedes the flag, it reports that
 // instead, as the more likely mistake.
 func flagError(cmd *cobra.Command, err error) error {
-	if typed := cmd.Flags().Args(); cmd.HasSubCommands() && len(typed) > 0 {
+	if typed := cmd.Flags().Args(); cmd.HasSubCommands() && len(typed) > 0 && !errors.As(err, new(*pflag.InvalidValueError)) {
 		return unknownCommand(cmd, typed[0])
 	}
 	meant := ""

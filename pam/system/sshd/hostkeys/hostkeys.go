@@ -90,7 +90,7 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 		return nil, ErrNoKey
 	}
 	if len(keys) > statement.MaxKeys {
-		return nil, fmt.Errorf("sshd has %d host keys, but pim-ssh allows only %d", len(keys), statement.MaxKeys)
+		return nil, fmt.Errorf("sshd has %d host keys, but at most %d can be enrolled", len(keys), statement.MaxKeys)
 	}
 
 	// If sshd named a key file that is new to us, its state may be missing from "now", and we would miss changes to it.
