@@ -49,17 +49,20 @@ func FindTarget(ctx context.Context, c *cli.Connection, login string) (t Target,
 	return t, nil
 }
 
+// CommandKeyDir returns the directory for the key of a command's grant, which plain ssh and the ssh-agent must never see.
+func CommandKeyDir(env *cli.Env, grant broker.GrantID) (string, error) {
+	runtime, err := env.RuntimeDir()
+	return filepath.Join(runtime, "run-"+string(grant)), err
+}
+
 // RunCommand logs in with a command's grant, and passes on the command's output. It returns the exit status as
 // pim-record gives it. An error means that this call did not start the command.
-//
-// The key is kept in a directory of its own, so that plain ssh and the ssh-agent never see it.
 func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.GrantID, private crypto.Signer,
 	certificate *ssh.Certificate) (int, error) {
-	runtime, err := c.RuntimeDir()
+	dir, err := CommandKeyDir(c.Env, grant)
 	if err != nil {
 		return 0, err
 	}
-	dir := filepath.Join(runtime, "run-"+string(grant))
 	_ = os.Mkdir(dir, 0o700) // an error shows when the key is written
 	defer os.RemoveAll(dir)
 

@@ -308,6 +308,9 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 	r.filed = granted
 
 	if r.private == nil {
+		if dir, err := openssh.CommandKeyDir(c.Env, granted.GrantID()); err == nil {
+			_ = os.RemoveAll(dir) // an earlier call may have been killed, and left its key
+		}
 		if err := r.checkNotStarted(ctx); err != nil {
 			return err
 		}
