@@ -130,7 +130,7 @@ func BlockLeavers(ctx context.Context, c *cli.Connection, leavers []Leaver, why 
 // WarnOfSpared says who was not blocked, and how to finish the job.
 func WarnOfSpared(c *cli.Connection, spared []Leaver) {
 	for _, l := range spared {
-		reason := "the policy cannot be changed without them"
+		reason := "the policy cannot be changed without them (if their key is lost, the custodians can replace it)"
 		if l.User == c.Person() {
 			reason = "you still need your key"
 		}

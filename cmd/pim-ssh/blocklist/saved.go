@@ -128,7 +128,7 @@ func Save(ctx context.Context, c *cli.Connection) {
 		c.Term.Warn("a restore may have lost this block: %s", command)
 	}
 	if len(commands) > 0 {
-		c.Term.Warn("repeat the blocks that you still need; to forget the others, delete %s", saved.path)
+		c.Term.Warn("repeat the blocks that you still need, or run pim-ssh cluster restore --finish; to forget the others, delete %s", saved.path)
 	}
 }
 

@@ -43,7 +43,7 @@ func (e *Env) ParseTime(typed string, use TimeUse) (statement.Time, error) {
 	at, isDay, ok := readTime(typed, e.Now(), use)
 	switch {
 	case !ok:
-		return 0, Usage("write it like 2027-01-31, '2027-01-31 22:00', 22:00, 'sat 22:00', today or 7d", "%q is not a valid time", typed)
+		return 0, Usage("write it like '2027-01-31 22:00', 22:00, 'sat 22:00' or 7d", "%q is not a valid time", typed)
 	case isDay && use == Start:
 		return 0, Usage("write it like 'sat 22:00' or '2027-01-31 22:00'", "%q has no time of day", typed)
 	case isDay && use == End:

@@ -109,7 +109,18 @@ func AddUser(ctx context.Context, env *cli.Env, name string, o AddOptions) error
 			return err
 		}
 	}
-	return printAdded(c, ch, added)
+	return cmp.Or(printAdded(c, ch, added), checkNotBlocked(ctx, c, ch))
+}
+
+// checkNotBlocked fails if an added key cannot be used yet, as when a removed user returns.
+func checkNotBlocked(ctx context.Context, c *cli.Connection, ch change) error {
+	blocked, _ := blocklist.BlockedKeys(ctx, c) // the user is added, whether or not this works
+	for _, b := range blocked {
+		if slices.ContainsFunc(ch.keys, func(added policyfile.PublicKey) bool { return added.Key == b.Key }) {
+			return cli.Invalid(`pim-ssh unblock `+b.Key.Fingerprint()+` --why "…"`, "%s is added, but that key is still blocked (%q)", ch.user, b.Why)
+		}
+	}
+	return nil
 }
 
 // prepare turns the flags of user add into a policy change. If the user has to send a key, it also creates a join code,
@@ -158,7 +169,7 @@ func prepare(ctx context.Context, inv *invitation, o AddOptions) (ch change, err
 	}
 	// A new user gets the policy's only role without naming it, but only if it needs approval.
 	var unnamed []statement.RoleName
-	if roles := withoutBackupJob(doc.Roles); !o.HasRoles && !isListed && inv.user != policy.BackupJob && len(roles) == 1 {
+	if roles := withoutBackupJob(doc.Roles); !o.HasRoles && !o.Steward && !isListed && inv.user != policy.BackupJob && len(roles) == 1 {
 		unnamed = roles
 	}
 	ch.roles = append(ch.roles, lists.Keep(unnamed, func(name statement.RoleName) bool {

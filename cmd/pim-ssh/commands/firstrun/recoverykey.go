@@ -89,6 +89,9 @@ func (r *initRun) askForFolder(ctx context.Context) error {
 // moveRecoveryKey moves the key and its note, usually to another file system. It does not create the folder, because a
 // missing one is probably a stick that is not mounted.
 func moveRecoveryKey(from, to string) error {
+	if filecheck.IsMissing(filepath.Dir(to)) {
+		return errors.New("there is no such folder; is the stick mounted?")
+	}
 	if !filecheck.IsMissing(to) {
 		return errors.New("choose a folder that has no " + breakglasskit.RecoveryKeyFile + " yet")
 	}
