@@ -61,7 +61,7 @@ func (r *reader) policy(root ast.Node) File {
 	)
 
 	setDefaultAccounts(d)
-	d.V = policy.Version // for a new deployment; some protections need it, whichever features the policy uses
+	d.V = d.FirstVersion()
 	file.Document = d.Sorted()
 	return file
 }

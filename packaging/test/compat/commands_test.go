@@ -121,7 +121,7 @@ func shapes(t *testing.T) [][]string {
 			}
 			ast.Inspect(file, func(n ast.Node) bool {
 				if s, is := n.(*ast.StructType); is {
-					all = append(all, slices.Collect(maps.Keys(jsonFields(s))))
+					all = append(all, jsonNames(file, s))
 				}
 				return true
 			})
@@ -130,6 +130,25 @@ func shapes(t *testing.T) [][]string {
 		must(t, err)
 	}
 	return all
+}
+
+// jsonNames returns the JSON names of a struct, and of the structs of the same file that it embeds.
+func jsonNames(file *ast.File, s *ast.StructType) []string {
+	names := slices.Collect(maps.Keys(jsonFields(s)))
+	for _, field := range s.Fields.List {
+		embedded, is := field.Type.(*ast.Ident)
+		if !is || len(field.Names) > 0 {
+			continue
+		}
+		for node := range ast.Preorder(file) {
+			if spec, is := node.(*ast.TypeSpec); is && spec.Name.Name == embedded.Name {
+				if inner, is := spec.Type.(*ast.StructType); is {
+					names = append(names, jsonNames(file, inner)...)
+				}
+			}
+		}
+	}
+	return names
 }
 
 // jsonFields returns the tags of a struct's fields by their JSON names.

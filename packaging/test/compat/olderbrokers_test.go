@@ -42,7 +42,13 @@ func TestThisClientSetsUpReleasedBrokers(t *testing.T) {
 			d.users[name] = newUser(t, filepath.Join(d.dir, name))
 		}
 		c := newerClient{&usedDeployment{deployment: d}, currentBuild(t)}
-		c.want("dave", "init "+d.setUpBroker(old, "b1")+" --person dave --key key --yes", "host add")
+		create := strings.Fields("init " + d.setUpBroker(old, "b1") + " --person dave --key key --yes")
+		// A new deployment has the newest policy version, which these brokers cannot read.
+		if _, talk, code := d.users["judy"].run(c.today, create...); code != 1 || !strings.Contains(talk, "if pim-brokerd is older") {
+			t.Errorf("init exits with %d:\n%s", code, talk)
+		}
+		d.users["judy"] = newUser(t, filepath.Join(d.dir, "judy2"))
+		d.users["dave"].mustRun(old, 0, create...)
 		c.want("dave", "cluster add --yes "+d.setUpBroker(old, "b2")+" "+d.setUpBroker(old, "b3"), "b3")
 		c.want("dave", "host add db1 --address "+d.brokers["b1"].address, "pim1.") // the command connects to that address
 

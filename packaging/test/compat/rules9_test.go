@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 )
 
 // This file creates the data that 0.6.0 introduced (rules 9), and uses it again after the upgrade.
@@ -54,10 +55,14 @@ func TestWhatTheOnlyAdminClosedStaysClosed(t *testing.T) {
 			_, _, code := dave.run(old, "access", "review", grant, "--why", "it was me")
 			return code == 0
 		})
-		dave.mustRun(old, 0, "alerts", "ack", "all", "--why", "it was me")
-		waitFor(t, "the audit log has dave's review and acknowledgement", func() bool {
+		closed := 1
+		if r.rules < feature.OwnAlertDelay { // later, he must wait a day after removing the other admin
+			dave.mustRun(old, 0, "alerts", "ack", "all", "--why", "it was me")
+			closed++
+		}
+		waitFor(t, "the audit log has what dave has closed", func() bool {
 			text, _, _ := dave.run(old, "audit", "list")
-			return strings.Count(text, "(their own)") >= 2
+			return strings.Count(text, "(their own)") >= closed
 		})
 
 		readAll := func(b build) answers {

@@ -186,7 +186,11 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 		r.offered.add(first)); err != nil {
 		return nil, err
 	}
-	return &first, b.HandOver(ctx, api.Handover{Policies: []statement.Proof{first}})
+	err = b.HandOver(ctx, api.Handover{Policies: []statement.Proof{first}})
+	if broker.KindOf(err) == broker.Invalid {
+		return nil, cli.Invalid("if pim-brokerd is older than this pim-ssh, upgrade it; then run this command again", "%v", err)
+	}
+	return &first, err
 }
 
 // adminName returns the first admin's user name: the value of --user, or else the local login name.

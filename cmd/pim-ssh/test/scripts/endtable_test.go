@@ -74,7 +74,7 @@ exec sh -c '$(grep -m1 -o "pim-ssh revoke g-[a-z2-7]*" said || echo false) --no-
 	"policy": {script: `as dave
 exec sh -c 'pim-ssh policy show >before.yaml; sed "s/eligible: [[]\"*alice\"*]/eligible: [erin]/" before.yaml >after.yaml'
 exec pim-ssh policy propose after.yaml --yes --allow-unreadable
-`, undo: "exec pim-ssh policy propose before.yaml --yes --allow-unreadable\n"},
+`, undo: "exec sh -c 'pim-ssh policy propose before.yaml --yes --if-revision $(pim-ssh policy show --replace --out now.yaml)'\n"},
 	"remove-host": {script: "as dave\nexec pim-ssh host remove h3 --why gone --yes\n"},
 }
 
