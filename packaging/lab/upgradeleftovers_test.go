@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -25,6 +26,7 @@ func TestOldExportsAndImagesAfterAnUpgrade(t *testing.T) {
 	s.pim(t, "dave", "policy", "show", "--out", "export.yaml").Want(t, 0)
 	s.pim(t, "dave", "policy", "chain", "--out", "image.chain").Want(t, 0)
 	s.pim(t, "dave", "user", "remove", "erin", "--yes").Want(t, 0)
+	s.pim(t, "alice", "login", "--setup").Want(t, 0)
 
 	// The machine web1 stands for each machine that boots from the image.
 	startFromImage := func(former, name string) {
@@ -36,10 +38,15 @@ func TestOldExportsAndImagesAfterAnUpgrade(t *testing.T) {
 			pim-hostd release; rm -r /var/lib/pim-ssh/host; hostname `+name).Want(t, 0)
 		s.Put(t, "web1", "/etc/pim-ssh/host.yaml", 0o644, []byte(poolImage))
 		s.Exec(t, "web1", "systemctl", "enable", "--now", "pim-hostd-pool.timer").Want(t, 0)
-		wait.Within(t, "alice's login on "+name, timeout, func() bool {
-			s.pim(t, "alice", "request", "web-deploy@"+name, "--for", "10m", "--why", "it is new")
-			return s.ssh(t, "alice", "deploy@"+name, "true").Code == 0
+		wait.Within(t, name+" is enrolled", timeout, func() bool {
+			return s.pim(t, "alice", "request", "web-deploy@"+name, "--for", "10m", "--why", "it is new").Code == 0
 		})
+		var got labtest.Result
+		wait.Poll(timeout, func() bool {
+			got = s.ssh(t, "alice", "deploy@"+name, "true")
+			return got.Code == 0
+		})
+		got.Want(t, 0)
 	}
 
 	s.upgradePackages(t, "b1", newestRelease.version, "pim-ssh-broker")
