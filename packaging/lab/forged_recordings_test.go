@@ -369,7 +369,7 @@ func (s *stolenBroker) forgedChunkHashes(t *testing.T) {
 	}
 	// This looks like a host that lost its connection. The recording must not be shown as complete.
 	t.Run("left out with all that the host reported later", func(t *testing.T) {
-		s.wantForgeryReported(t, 0, `the recording is not finished(?s:.*)not finished`, func(v *forger.View) {
+		s.wantForgeryReported(t, 8, `the recording is not finished(?s:.*)not finished`, func(v *forger.View) {
 			opened := reportIn(t, v.Events[slices.IndexFunc(v.Events, holding(func(r statement.Report) bool { return r.Session == session }))])
 			hide(v, func(r statement.Report) bool { return r.Sequence > opened.Sequence })
 			v.Chunks[s.login] = chunks[:last]

@@ -32,6 +32,12 @@ func TestRecordings(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--trixie", "web1")}
 	s.revise(t, "\nroles:\n", moreRoles)
+	for _, host := range []string{"db1", "web1"} { // the revision makes sshd reload, which must not fall into a test
+		wait.Within(t, host+" enforces the revision", timeout, func() bool {
+			return strings.Contains(s.Exec(t, host, "pim-hostd", "enforce").Out, "policy revision 2")
+		})
+		s.AwaitSSHD(t, host)
+	}
 	t.Run("db1", func(t *testing.T) {
 		t.Parallel()
 		t.Run("each way to work is found again", s.waysToWork)
