@@ -163,9 +163,9 @@ func TestMachineTargetFailsWhenThePAMModuleIsBroken(t *testing.T) {
 	parallel(t)
 	deb := packages(t)["pim-ssh-host"]
 	d := newDisposable(t, "bookworm", "build/*.deb")
-	for _, c := range []struct{ sentence, replacement string }{
-		{"it cannot be loaded", "/etc/hostname"},
-		{"it allows everything", "/usr/lib/*/security/pam_permit.so"},
+	for _, c := range []struct{ sentence, replacement, step string }{
+		{"it cannot be loaded", "/etc/hostname", "protect this machine"},
+		{"it allows everything", "/usr/lib/*/security/pam_permit.so", "sudo is refused without a grant"},
 	} {
 		t.Run(c.sentence, func(t *testing.T) {
 			// The checksums are renewed, as if the module had been built that way.
@@ -178,7 +178,7 @@ func TestMachineTargetFailsWhenThePAMModuleIsBroken(t *testing.T) {
 				rm -r /srv/tree`).Want(t, 0)
 			d.wantUnchanged(t, func() {
 				got := d.start(t, "root", machineTarget+" DISPOSABLE=yes").Wait(t, machineLimit).Refused(t)
-				wantWords(t, got.Out, "FAILED on ", "at the step: sudo is refused without a grant", "-- the journal", "pam_pim")
+				wantWords(t, got.Out, "FAILED on ", "at the step: "+c.step, "-- the journal", "pam_pim")
 			})
 		})
 	}

@@ -178,7 +178,7 @@ log_in() {
 
 sudo_under_grant() {
   await "sudo to work" can_sudo
-  run "${as_user[@]}" pim-ssh cancel --yes
+  run "${as_user[@]}" pim-ssh cancel --yes --no-wait
   await "sudo to be refused again" sudo_is_refused
 }
 
