@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/mfa"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/mfa"
 	"pim-ssh/broker/statement"
 )
 

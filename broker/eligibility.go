@@ -6,9 +6,9 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"pim-ssh/broker/idtoken/claims"
-	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken/claims"
+	"pim-ssh/broker/protocol/mfa"
 	"pim-ssh/broker/statement"
 )
 

@@ -1,6 +1,6 @@
 package broker
 
-import "pim-ssh/broker/refusal"
+import "pim-ssh/broker/protocol/refusal"
 
 // Aliases for the types of package refusal. Programs that use broker/client refer to the types by these names.
 type (

@@ -3,8 +3,8 @@ package broker
 import (
 	"slices"
 
-	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken/claims"
 	"pim-ssh/broker/statement"
 )
 

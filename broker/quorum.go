@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/idtoken/claims"
-	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken/claims"
+	"pim-ssh/broker/protocol/mfa"
 	"pim-ssh/broker/statement"
 )
 

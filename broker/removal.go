@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/mfa"
 	"pim-ssh/broker/statement"
 )
 

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken/claims"
 	"pim-ssh/broker/statement"
 )
 

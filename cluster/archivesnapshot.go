@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )

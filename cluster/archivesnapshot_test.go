@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest"
 	"pim-ssh/cluster/transport"

@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cluster/transport"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/cluster/storage"
 )
 
@@ -52,7 +52,7 @@ func (n *Node) prepareCompaction(ctx context.Context) bool {
 
 	isDue := false
 	_ = n.machine.read(func(state *fsm.State) { // if the node has failed, isDue stays false
-		isDue = state.Index() >= audit.Width && state.Rules() >= feature.Compression
+		isDue = state.Index() >= logtree.Width && state.Rules() >= feature.Compression
 	})
 	if !isDue {
 		return false

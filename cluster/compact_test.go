@@ -12,9 +12,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/packaging/test/wait"
@@ -86,7 +86,7 @@ func TestNodeSealsAfterASnapshotAndStopsAtAnAlteredBundle(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	l := newSingleNode(t)
 	host := enrolBusyHost(t, l.deployment, l.node)
-	for range audit.Width {
+	for range logtree.Width {
 		host.file(l.node, host.batch(1))
 	}
 	wait.For(t, "a bundle is sealed", func() bool { _, end := l.node.SealedBundles(); return end == 1 })

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/transport"
 )

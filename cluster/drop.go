@@ -12,9 +12,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )

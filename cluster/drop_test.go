@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest"
 	"pim-ssh/cluster/transport"

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest"
 	"pim-ssh/cluster/transport"

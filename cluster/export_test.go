@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"

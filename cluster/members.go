@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/transport"
 )

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/cluster/storage"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/cluster/storage"
 )
 

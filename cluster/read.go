@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest"
 	"pim-ssh/cluster/clustertest/network"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/cluster/storage"
 )
 

@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/transport"
 )

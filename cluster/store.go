@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/cluster/storage"
 )
 

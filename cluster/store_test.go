@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 )
 
 // While events.db hangs, metrics are served, and nothing that is not stored is published.

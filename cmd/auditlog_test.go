@@ -15,7 +15,7 @@ var copiesTheLog = []string{"cmd/pim-ssh/commands/cluster/backup.go", "cmd/pim-s
 // So would one that read the reports about a grant, or who has confirmed its end. broker/client verifies an approver's
 // view of earlier grants itself, because that is part of its released API.
 func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
-	packages := []string{"pim-ssh/broker/audit/tiles", "pim-ssh/broker/audit/verifylog", "golang.org/x/mod/sumdb/..."}
+	packages := []string{"pim-ssh/broker/auditlog/tiles", "pim-ssh/broker/auditlog/verifylog", "golang.org/x/mod/sumdb/..."}
 	methods := []string{"Record", "RecordOnce", "EventsFor", "Carryover", "Pieces", "Source"}            // of api.Client and reader.Log
 	aboutAGrant := []string{"Activity", "ActivityWithoutEnds", "Earlier", "EarlyEnd", "UnconfirmedEnds"} // of api.Client and client.Client
 	functions := []string{"Open", "Extends", "ProvenHashes", "TilePath", "PathCheckpoint", "Source"}
@@ -26,10 +26,10 @@ func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 		}
 		for _, imp := range imports(s.file) {
 			if matches(packages, imp) {
-				t.Errorf("%s imports %s: use broker/audit/reader, which compares the brokers' logs", s.path, imp)
+				t.Errorf("%s imports %s: use broker/auditor/reader, which compares the brokers' logs", s.path, imp)
 			}
 		}
-		hasTrees := slices.Contains(imports(s.file), "pim-ssh/broker/audit")
+		hasTrees := slices.Contains(imports(s.file), "pim-ssh/broker/protocol/logtree")
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			isRaw := false
 			switch n := n.(type) {
@@ -47,7 +47,7 @@ func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 				isRaw = strings.Contains(n.Value, "/v1/tile") || strings.Contains(n.Value, "/v1/checkpoint")
 			}
 			if isRaw {
-				t.Errorf("%s reads the audit log or hosts' reports by itself: use broker/audit/reader, which verifies them", fset.Position(n.Pos()))
+				t.Errorf("%s reads the audit log or hosts' reports by itself: use broker/auditor/reader, which verifies them", fset.Position(n.Pos()))
 			}
 			return true
 		})

@@ -9,7 +9,7 @@ import (
 
 // decidesAccess lists the folders, including their subfolders, whose code opens, refuses or ends a grant. Package
 // broker itself does that too. Alerts are listed because an alert can revoke a grant.
-var decidesAccess = []string{"broker/fsm", "broker/event", "broker/policy", "broker/alert", "broker/mfa", "broker/poolenrol",
+var decidesAccess = []string{"broker/rules/fsm", "broker/rules/event", "broker/policy", "broker/rules/alert", "broker/protocol/mfa", "broker/protocol/poolenrol",
 	"certs", "cluster", "pam/agent", "pam/accounts", "pam/expiry", "pam/groups", "pam/sudoers"}
 
 // Programs ignore the members of a statement.Extra that they do not know. If one affected a decision, two releases

@@ -22,7 +22,7 @@ var prohibitions = []prohibition{{
 	why:  "pim-hostd runs as root, so it must not link HTTP or TLS code; pim-uplink talks to brokers and serves metrics",
 }, {
 	who: []string{"cmd/pim-hostd"}, linked: true,
-	what: []string{"broker/alert", "broker/summary", "broker/event", "broker/fsm", "broker/policy/*", "cmd/pim-ssh/..."},
+	what: []string{"broker/rules/alert", "broker/rules/summary", "broker/rules/event", "broker/rules/fsm", "broker/policy/*", "cmd/pim-ssh/..."},
 	why:  "pim-hostd runs as root, so it must not link the code for the audit log, alerts, policy editing or the CLI",
 }, {
 	who: []string{"cmd/pim-uplink", "cmd/pim-keyfetch"}, linked: true,
@@ -46,26 +46,26 @@ var prohibitions = []prohibition{{
 	why: "broker/ must not depend on cluster/; connect the two in cmd/pim-brokerd (see wire.go)",
 }, {
 	who: []string{"broker/client"}, linked: true,
-	what: []string{"broker/fsm", "broker/server", "github.com/spf13/cobra", "golang.org/x/term", "flag"},
+	what: []string{"broker/rules/fsm", "broker/server", "github.com/spf13/cobra", "golang.org/x/term", "flag"},
 	why:  "third-party programs import broker/client, so it must not pull in server, flag or terminal code",
 }, {
 	who: []string{"..."}, except: []string{"broker/server", "cmd/pim-brokerd"}, what: []string{"certs/signer"},
 	why: "only the broker may use a CA's private key",
 }, {
-	who: []string{"..."}, except: []string{"broker/yamlfile", "broker/policy/policyfile"},
+	who: []string{"..."}, except: []string{"broker/lib/yamlfile", "broker/policyfile"},
 	what: []string{"github.com/goccy/go-yaml/..."},
-	why:  "read files that users write with broker/yamlfile, and use strict JSON for anything that is signed or sent",
+	why:  "read files that users write with broker/lib/yamlfile, and use strict JSON for anything that is signed or sent",
 }, {
-	who:  []string{"broker/policy/policyfile"},
+	who:  []string{"broker/policyfile"},
 	what: []string{"github.com/goccy/go-yaml", "github.com/goccy/go-yaml/lexer", "github.com/goccy/go-yaml/parser"},
-	why:  "only broker/yamlfile parses YAML, so that every file gets the same limits",
+	why:  "only broker/lib/yamlfile parses YAML, so that every file gets the same limits",
 }, {
-	who: []string{"broker/yamlfile"}, linked: true, what: []string{"broker/policy/..."},
-	why: "pim-hostd reads host.yaml with broker/yamlfile, and must not link the policy editing code",
+	who: []string{"broker/lib/yamlfile"}, linked: true, what: []string{"broker/policy/..."},
+	why: "pim-hostd reads host.yaml with broker/lib/yamlfile, and must not link the policy editing code",
 }, {
 	who: []string{"..."}, except: []string{"cmd/pim-ssh/commands/login", "cmd/pim-ssh/sso"},
 	what: []string{"github.com/coreos/go-oidc/...", "golang.org/x/oauth2/...", "github.com/zitadel/..."},
-	why:  "only the CLI's SSO login may use OAuth libraries; verify tokens with broker/idtoken",
+	why:  "only the CLI's SSO login may use OAuth libraries; verify tokens with broker/protocol/idtoken",
 }, {
 	who: []string{"..."}, except: []string{"cmd/pim-ssh/term"},
 	what: []string{"github.com/jedib0t/...", "github.com/schollz/..."},

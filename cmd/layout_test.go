@@ -16,10 +16,10 @@ import (
 )
 
 // pure lists the packages that must be deterministic: their results may depend only on their arguments.
-var pure = []string{"broker", "broker/refusal", "broker/mfa", "broker/idtoken/claims", "broker/poolenrol", "broker/fsm", "broker/event",
-	"broker/audit", "broker/audit/verdict", "broker/audit/verifylog", "broker/policy", "broker/statement", "broker/idtoken",
-	"broker/alert", "broker/summary", "certs", "pam/module/wire", "pam/enforce/configfiles", "pam/finding", "broker/watch",
-	"broker/feature"}
+var pure = []string{"broker", "broker/protocol/refusal", "broker/protocol/mfa", "broker/protocol/idtoken/claims", "broker/protocol/poolenrol", "broker/rules/fsm", "broker/rules/event",
+	"broker/protocol/logtree", "broker/auditor/verdict", "broker/auditlog/verifylog", "broker/policy", "broker/statement", "broker/protocol/idtoken",
+	"broker/rules/alert", "broker/rules/summary", "certs", "pam/module/wire", "pam/enforce/configfiles", "pam/finding", "broker/protocol/watch",
+	"broker/protocol/feature"}
 
 // forbiddenInPure lists the imports that would give a pure package I/O or randomness.
 var forbiddenInPure = []string{"net", "net/http", "os", "os/exec", "os/user", "crypto/rand", "math/rand",
@@ -110,12 +110,12 @@ func TestTheCLIDefinesCommandsOnlyUnderCommands(t *testing.T) {
 var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/brokertest/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/hosttest/killtest", "pam/hosttest/ctest",
 	"pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
-	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/test/browser/browsertest",
+	"packaging/lab/labtest", "packaging/lab/forger", "broker/api/issuer/issuertest", "packaging/test/browser/browsertest",
 	"broker/brokertest/seeded", "broker/brokertest/generate", "broker/brokertest/differential",
 	"broker/brokertest/fleet", "broker/brokertest/logtest", "broker/brokertest/proxytest", "broker/brokertest/topictest",
 	"pam/hosttest/mounttest", "pam/hosttest/enroltest", "broker/brokertest/model",
 	"pam/hosttest/lyingbrokers", "pam/hosttest/ostest", "broker/brokertest/soak", "cmd/internal/hinttest",
-	"broker/audit/archive/store/s3test", "packaging/test/wait", "cluster/nodetest", "broker/server/servertest", "packaging/lab/witness",
+	"broker/auditor/archive/store/s3test", "packaging/test/wait", "cluster/nodetest", "broker/server/servertest", "packaging/lab/witness",
 	"packaging/lab/pagerdutytest", "cmd/pim-ssh/test/clitest", "packaging/test/ports"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",

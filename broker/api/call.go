@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -189,7 +189,7 @@ func readAnswer(response *http.Response, into any) error {
 	defer response.Body.Close()
 	limit := maxAnswer
 	if strings.HasPrefix(response.Request.URL.Path, "/v1/tile/entries/") {
-		limit = audit.Width * statement.MaxProof // each event of a bundle may hold a policy
+		limit = logtree.Width * statement.MaxProof // each event of a bundle may hold a policy
 	}
 	data, err := readBody(response, int64(limit)+1)
 	if err != nil {

@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 
@@ -362,16 +362,16 @@ func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error
 
 // Record returns a function that downloads the files of a broker's audit log. Auditors may read every file. Hosts may
 // read the checkpoints and hashes, but not the events. The error for a missing file also matches fs.ErrNotExist.
-func (c *Client) Record(ctx context.Context) audit.Source {
+func (c *Client) Record(ctx context.Context) logtree.Source {
 	return c.auditLog(func(path string, into any) error { return c.get(ctx, path, into) })
 }
 
 // RecordOnce reads the audit log as the Record method does, but gives up after trying each broker once.
-func (c *Client) RecordOnce(ctx context.Context) audit.Source {
+func (c *Client) RecordOnce(ctx context.Context) logtree.Source {
 	return c.auditLog(func(path string, into any) error { return c.tryAll(ctx, http.MethodGet, path, nil, into) })
 }
 
-func (c *Client) auditLog(get func(path string, into any) error) audit.Source {
+func (c *Client) auditLog(get func(path string, into any) error) logtree.Source {
 	return func(path string) ([]byte, error) {
 		var data []byte
 		err := get("/v1/"+path, &data)

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 // Earlier returns the most recent earlier grants that have the same user and role as the given request.

@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 )
 

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // A host uses one HTTP request for both directions, so that it needs no second connection. The response body is its

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 // EventsFor asks a broker which audit log events must be read to answer a query. It returns one page of their indexes,

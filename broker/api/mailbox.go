@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

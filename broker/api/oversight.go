@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

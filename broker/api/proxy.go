@@ -13,7 +13,7 @@ import (
 	"net/url"
 	"os"
 
-	"pim-ssh/broker/proxyurl"
+	"pim-ssh/broker/lib/proxyurl"
 )
 
 // This file connects to brokers through an HTTP proxy. The proxy sees only TLS traffic, so it is trusted no more than

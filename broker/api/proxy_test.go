@@ -15,7 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/proxytest"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 )
 
 func brokerBehindProxy(t *testing.T) fakeBroker {

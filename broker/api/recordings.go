@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

@@ -4,7 +4,7 @@ import (
 	"math"
 	"strings"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

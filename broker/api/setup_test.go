@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
 )
 
 func TestMeetBrokerWaitsForABrokerThatReopensItsPort(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"net/http"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

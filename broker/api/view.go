@@ -2,8 +2,8 @@ package api
 
 import (
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/watch"
+	"pim-ssh/broker/protocol/watch"
 )
 
 // Aliases for the frame types of a watch stream, kept for programs written against earlier releases.

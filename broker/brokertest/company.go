@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

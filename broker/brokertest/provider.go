@@ -11,8 +11,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

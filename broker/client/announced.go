@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // Announced is a policy revision that is signed, but takes effect only after a delay in which stewards can object.

@@ -5,9 +5,9 @@ import (
 	"encoding/json/v2"
 	"fmt"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // ParseChainFile parses a signed policy file, which has one revision per line, starting with revision 1. Pass the

@@ -10,10 +10,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // earlierTimeout limits how long Earlier waits for the brokers, so that it does not hold up an approver.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 )
 

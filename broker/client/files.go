@@ -7,7 +7,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/lockedfile"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 )
 

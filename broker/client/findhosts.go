@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policyfile/lint"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 )
 

@@ -3,7 +3,7 @@ package client
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 )
 

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/idtoken/claims"
-	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/api/issuer"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/idtoken/claims"
 	"pim-ssh/broker/statement"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

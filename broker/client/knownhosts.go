@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 type (

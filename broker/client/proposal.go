@@ -10,8 +10,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 )
 

@@ -1,10 +1,10 @@
 package client
 
 import (
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/exposure"
-	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policyfile/exposure"
+	"pim-ssh/broker/policyfile/lint"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 

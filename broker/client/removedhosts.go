@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/idtoken/claims"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // The client saves the host removals that it has verified. It cannot just ask the brokers, because they forget a

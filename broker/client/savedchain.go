@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/policy"
 )
 

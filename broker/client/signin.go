@@ -10,9 +10,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/idtoken/claims"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken/claims"
 	"pim-ssh/broker/statement"
 )
 

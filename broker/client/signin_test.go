@@ -13,9 +13,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api/issuer"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/idtoken/issuer"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

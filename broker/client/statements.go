@@ -17,8 +17,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/rolehint"
-	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/mfa"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs"
 )

@@ -12,13 +12,13 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // VerifyHosts is like Hosts, for a full host list that the caller has already fetched.

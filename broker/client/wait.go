@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 )
 
 // Wait waits until a request is approved, and returns it with its grant. If the request is denied, withdrawn or

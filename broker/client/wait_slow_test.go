@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/servertest"
 	"pim-ssh/broker/statement"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 )
 

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"slices"
 
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // This file refuses settings that nobody could satisfy, or that have no effect. These checks are not needed for

@@ -26,12 +26,12 @@
 //  2. admin.go: if it is about hosts, refuse it in checkAdminRole. If not, allow it in
 //     TestAnAdminRoleRefusesEveryFieldAboutHosts.
 //  3. policyfile/rolefields.go: give it a row, from which it is read, written, diffed and explained.
-//  4. Enforce it: in package broker if hosts can check it from signed bytes, else in broker/fsm. A new refusal needs a
-//     code in broker/refusal/codes.go, which "go test ./broker/refusal -update" then freezes.
+//  4. Enforce it: in package broker if hosts can check it from signed bytes, else in broker/rules/fsm. A new refusal needs a
+//     code in broker/protocol/refusal/codes.go, which "go test ./broker/protocol/refusal -update" then freezes.
 //  5. Add it to the model in broker/brokertest/model, or say in its fields_test.go why the model ignores it.
 //  6. Use it in withEveryField and in policyfile/testdata/good/every_field.yaml. If it restricts requests, add it to a
 //     role that simulate/testdata/sign_in.yaml does not request, such as containers. Then run
-//     "go test ./broker/policy/policyfile -update", which rewrites every_field.json.
+//     "go test ./broker/policyfile -update", which rewrites every_field.json.
 //  7. Describe it in policy.yaml(5).
 //
 // # Adding a format version

@@ -3,7 +3,7 @@ package policy
 import (
 	"slices"
 
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

@@ -1,7 +1,7 @@
 package policy
 
 import (
-	"pim-ssh/broker/refusal"
+	"pim-ssh/broker/protocol/refusal"
 	"pim-ssh/broker/statement"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"slices"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 )
 

@@ -3,8 +3,8 @@ package policy
 import (
 	"strings"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // Problem is a validation error or a warning about a policy. Path locates it by field names and map keys, such as

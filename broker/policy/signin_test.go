@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

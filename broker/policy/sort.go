@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

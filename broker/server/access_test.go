@@ -16,14 +16,14 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/invite"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
-	"pim-ssh/broker/summary"
 )
 
 var update = flag.Bool("update", false, "write what the broker does into testdata/access.txt; then read it")
@@ -331,9 +331,9 @@ func (m *accessTable) callHostOrBrokerRoute(ctx context.Context, route api.Route
 		_, err := c.client.KeyPipe(ctx, "corp")
 		return "ok", err
 	case "GET /v1/checkpoint":
-		text, err := c.client.Record(ctx)(audit.PathCheckpoint)
+		text, err := c.client.Record(ctx)(logtree.PathCheckpoint)
 		if err == nil {
-			_, err = audit.Open(text, m.broker.deployment.Chain.Deployment(),
+			_, err = logtree.Open(text, m.broker.deployment.Chain.Deployment(),
 				m.broker.deployment.Chain.Current().LogKeys())
 		}
 		return "ok", err

@@ -6,11 +6,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // Limits on the host reports in one response to GET /v1/activity/{id}.

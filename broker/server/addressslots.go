@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/addrlimit"
-	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/lib/addrlimit"
+	"pim-ssh/broker/lib/inflight"
 )
 
 // addressSlots limits concurrent work. One IP address may use at most half of the slots, so that a flood from it cannot

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/netip"
 
-	"pim-ssh/broker/addrlimit"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/lib/addrlimit"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 )

@@ -16,11 +16,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 
@@ -186,9 +186,9 @@ func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
 	if err := s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { chain = state.Chain() }); err != nil {
 		return err
 	}
-	own, err := audit.Open([]byte(s.newestCheckpoint()), chain.Deployment(), chain.Current().LogKeys())
+	own, err := logtree.Open([]byte(s.newestCheckpoint()), chain.Deployment(), chain.Current().LogKeys())
 	if err == nil && chain.Current().MayBe(statement.Operator, a.Person) &&
-		errors.Is(audit.Extends(s.ownAuditLog, statement.LogHead{Size: a.Size, Root: a.Root}, own.LogHead), audit.ErrForked) {
+		errors.Is(logtree.Extends(s.ownAuditLog, statement.LogHead{Size: a.Size, Root: a.Root}, own.LogHead), logtree.ErrForked) {
 		return broker.Refusef(broker.Conflict, "pim-ssh audit verify",
 			"the first %d events of the leader's audit log do not have the root hash %s, so no events were dropped", a.Size, a.Root)
 	}

@@ -11,9 +11,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/fsm"
 )
 
 // auditLogFile serves a checkpoint or tile of this broker's audit log. Auditors may read everything, and so may
@@ -21,7 +21,7 @@ import (
 func (s *Server) auditLogFile(w http.ResponseWriter, r *http.Request) (any, error) {
 	path := strings.TrimPrefix(r.URL.Path, "/v1/")
 	entries := false
-	if path != audit.PathCheckpoint {
+	if path != logtree.PathCheckpoint {
 		var err error
 		if entries, err = tiles.CheckPath(path); err != nil {
 			return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "%w", err)
@@ -44,7 +44,7 @@ func (s *Server) auditLogFile(w http.ResponseWriter, r *http.Request) (any, erro
 	}
 
 	w.Header().Set("Content-Type", "application/octet-stream")
-	if path == audit.PathCheckpoint {
+	if path == logtree.PathCheckpoint {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	}
 	w.Header().Set("Cache-Control", "no-store")
@@ -91,7 +91,7 @@ func (s *Server) newestCheckpoint() string {
 	if s.auditLog == nil {
 		return ""
 	}
-	text, err := s.auditLog(audit.PathCheckpoint)
+	text, err := s.auditLog(logtree.PathCheckpoint)
 	if err != nil {
 		return ""
 	}

@@ -8,19 +8,19 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/packaging/test/wait"
 )
 
 // checkpoint fetches and verifies the newest checkpoint through a client.
-func (s *testBroker) checkpoint(client *api.Client) audit.Signed {
+func (s *testBroker) checkpoint(client *api.Client) logtree.Signed {
 	s.t.Helper()
-	text, err := client.Record(s.t.Context())(audit.PathCheckpoint)
+	text, err := client.Record(s.t.Context())(logtree.PathCheckpoint)
 	s.must(err)
-	signed, err := audit.Open(text, s.deployment.Chain.Deployment(), s.deployment.Chain.Current().LogKeys())
+	signed, err := logtree.Open(text, s.deployment.Chain.Deployment(), s.deployment.Chain.Current().LogKeys())
 	s.must(err)
 	return signed
 }
@@ -36,12 +36,12 @@ func TestAuditorAndHostVerifyTheServedRecord(t *testing.T) {
 	frank := s.clientOf("frank")
 	signed := s.checkpoint(frank)
 	found, err := verifylog.Verify(verifylog.AuditLog{Source: frank.Record(t.Context()), Signed: signed,
-		Others: []audit.Signed{older}, Pinned: s.deployment.Chain,
+		Others: []logtree.Signed{older}, Pinned: s.deployment.Chain,
 		Now: brokertest.Now()}, nil)
 	if err != nil || found.Grants != 2 || found.Events != s.events() {
 		t.Errorf("%+v: %v", found.Counts, err)
 	}
-	if err := audit.Extends(s.hostClient("db1").Record(t.Context()), older.LogHead, signed.LogHead); err != nil {
+	if err := logtree.Extends(s.hostClient("db1").Record(t.Context()), older.LogHead, signed.LogHead); err != nil {
 		t.Errorf("to a host: %v", err)
 	}
 	if _, err := s.hostClient("db1").Record(t.Context())("tile/entries/000.p/1"); broker.KindOf(err) != broker.Denied {
@@ -148,7 +148,7 @@ func TestStreamReusesTheConnectionOfARead(t *testing.T) {
 	}
 	before := open()
 	host := s.hostClient("db1")
-	for _, path := range []string{audit.PathCheckpoint, tiles.Partials(s.newestHead().Size)[0], "tile/0/007"} {
+	for _, path := range []string{logtree.PathCheckpoint, tiles.Partials(s.newestHead().Size)[0], "tile/0/007"} {
 		// does not exist
 		if _, err := host.RecordOnce(t.Context())(path); err != nil && broker.KindOf(err) != broker.Missing &&
 			broker.KindOf(err) != broker.Denied {

@@ -8,9 +8,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 
@@ -213,7 +213,7 @@ func checkDeployment(chain policy.Chain, head statement.Head) error {
 	case policy.Known:
 		return nil
 	case policy.Ahead:
-		return broker.Refusef(broker.Unavailable, "try again in a moment; only "+audit.HintSnapshot,
+		return broker.Refusef(broker.Unavailable, "try again in a moment; only "+logtree.HintSnapshot,
 			"this broker has not received policy revision %d yet", head.Policy.Revision)
 	default:
 		return broker.Refusef(broker.Denied, "pim-ssh policy log", "this broker's policy revision %d differs from yours",

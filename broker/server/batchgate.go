@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 )
 
 const (

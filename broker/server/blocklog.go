@@ -12,12 +12,12 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/watch"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
 // blocksPerFrame keeps a frame below api.MaxFrame even if every signed message has the maximum size.

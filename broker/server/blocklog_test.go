@@ -16,9 +16,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 )
@@ -108,7 +108,7 @@ func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
 
 // The frozen log of rules 5 has blocks as 0.2.0 recorded them: mallory's, and alice's that was lifted.
 func TestBlocksOfRelease020ReachHosts(t *testing.T) {
-	text, err := os.ReadFile("../fsm/testdata/rules5/log.ndjson")
+	text, err := os.ReadFile("../rules/fsm/testdata/rules5/log.ndjson")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,10 +6,10 @@ import (
 	"strconv"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 )
 
 // breakglassPerPage is the maximum number of break-glass sessions in one response. Each session includes two host

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/addrlimit"
+	"pim-ssh/broker/lib/addrlimit"
 )
 
 // connections limits the number of open connections: in total, per address and per IPv6 /64. When a limit is reached,

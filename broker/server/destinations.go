@@ -5,7 +5,7 @@ import (
 	"maps"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 )
 

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

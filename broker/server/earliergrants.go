@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 // earlier answers GET /v1/earlier/{id} with the earlier grants of the user who made that request.

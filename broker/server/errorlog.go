@@ -5,9 +5,9 @@ import (
 	"net/http"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // Limits on journal lines about failed and refused API calls.

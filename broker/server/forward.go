@@ -8,9 +8,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 )
 
 // forward proxies an HTTP request to the leader. It returns false if this broker should handle the request itself. A

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/server/hook"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"

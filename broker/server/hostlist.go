@@ -4,9 +4,9 @@ import (
 	"net/http"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/hostsearch"
 	"pim-ssh/broker/statement"
 )

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 )
 

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/wait"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 )
 
 // Limits on connections. At the limit, a new connection replaces the one that has been idle for longest. Raft's

@@ -9,10 +9,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/hostsearch"
 	"pim-ssh/broker/statement"
 )

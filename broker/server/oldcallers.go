@@ -7,10 +7,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/feature"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // knownRules returns the newest rules version that the client says it supports. It returns 0 for release 0.1.0, which

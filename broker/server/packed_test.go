@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"slices"
 
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 )
 
 // pastRequests answers GET /v1/past-requests.

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

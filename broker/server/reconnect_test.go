@@ -15,11 +15,11 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/fleet"
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 
@@ -190,9 +190,9 @@ func (s *testBroker) addUnrelatedEvents(n int) {
 // newestHead returns the log head in the newest published checkpoint.
 func (s *testBroker) newestHead() *statement.LogHead {
 	s.t.Helper()
-	text, err := s.publisher.Read(audit.PathCheckpoint)
+	text, err := s.publisher.Read(logtree.PathCheckpoint)
 	s.must(err)
-	signed, err := audit.Open(text, s.deployment.Chain.Deployment(), s.deployment.Chain.Current().LogKeys())
+	signed, err := logtree.Open(text, s.deployment.Chain.Deployment(), s.deployment.Chain.Current().LogKeys())
 	s.must(err)
 	return &signed.LogHead
 }

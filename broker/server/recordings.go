@@ -9,9 +9,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/lib/inflight"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 )

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 )

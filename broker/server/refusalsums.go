@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 )
 
 // requestFilter returns the filter that the query parameter "only" selects.

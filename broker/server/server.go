@@ -16,18 +16,18 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/lib/inflight"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/server/hook"
 	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // Cluster is what this package needs of the cluster. Its methods may be called concurrently.
@@ -97,8 +97,8 @@ type Config struct {
 	// FormerSeeds are old identity keys, either of this broker or of a broker that was lost. They are used only to
 	// decrypt TOTP secrets, so that those can be re-encrypted to the current keys.
 	FormerSeeds []ed25519.PrivateKey
-	AuditLog    audit.Source    // reads the files of this broker's published audit log, including the newest checkpoint
-	OwnAuditLog audit.Source    // like AuditLog, but never contacts another broker; defaults to AuditLog
+	AuditLog    logtree.Source  // reads the files of this broker's published audit log, including the newest checkpoint
+	OwnAuditLog logtree.Source  // like AuditLog, but never contacts another broker; defaults to AuditLog
 	Published   <-chan struct{} // closed once AuditLog has a checkpoint; if nil, hosts do not wait for one
 	Now         func() statement.Time
 	Random      io.Reader
@@ -120,8 +120,8 @@ type Server struct {
 	identity    ed25519.PrivateKey // decrypts TOTP secrets
 	formerKeys  []ed25519.PrivateKey
 	hooks       *hook.Caller
-	auditLog    audit.Source
-	ownAuditLog audit.Source
+	auditLog    logtree.Source
+	ownAuditLog logtree.Source
 	published   <-chan struct{}
 	// After startup, a host's stream waits up to this long for the broker to publish its first audit log checkpoint.
 	publishWait     time.Duration

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/nodetest"

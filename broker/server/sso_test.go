@@ -13,10 +13,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"

@@ -13,9 +13,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 )

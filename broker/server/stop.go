@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

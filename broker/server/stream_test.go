@@ -17,9 +17,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/mfa/totp"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/mfa/totp"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

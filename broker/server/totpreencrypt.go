@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/mfa/totp"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 )
 

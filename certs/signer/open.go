@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/broker/statement"
 )
 

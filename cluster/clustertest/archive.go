@@ -3,9 +3,9 @@ package clustertest
 import (
 	"time"
 
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

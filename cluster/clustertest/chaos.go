@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
 )

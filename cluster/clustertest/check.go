@@ -14,10 +14,10 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/auditlog/verifylog"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -331,18 +331,18 @@ func (r *Run) checkAudit() []string {
 }
 
 // checkpoint signs a checkpoint of the audit log with broker b1's key.
-func (r *Run) checkpoint(head statement.LogHead, state statement.Hash) (audit.Signed, error) {
+func (r *Run) checkpoint(head statement.LogHead, state statement.Hash) (logtree.Signed, error) {
 	key := r.deployment().LogKey
-	text, err := audit.Sign(audit.Checkpoint{Deployment: r.deployment().Chain.Deployment(), LogHead: head, State: state},
+	text, err := logtree.Sign(logtree.Checkpoint{Deployment: r.deployment().Chain.Deployment(), LogHead: head, State: state},
 		key)
 	if err != nil {
-		return audit.Signed{}, err
+		return logtree.Signed{}, err
 	}
 	public, err := statement.KeyOf(ssh.PublicKey(key.PublicKey()))
 	if err != nil {
-		return audit.Signed{}, err
+		return logtree.Signed{}, err
 	}
-	return audit.Open(text, r.deployment().Chain.Deployment(), map[statement.BrokerName]statement.Key{"b1": public})
+	return logtree.Open(text, r.deployment().Chain.Deployment(), map[statement.BrokerName]statement.Key{"b1": public})
 }
 
 // Text returns the run's options, history and journal, for debugging a failure.

@@ -21,8 +21,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage"

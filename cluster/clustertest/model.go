@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/oracle"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

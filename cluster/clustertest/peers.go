@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
 	"pim-ssh/cluster/transport"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
 )

@@ -3,8 +3,8 @@ package clustertest
 import (
 	"testing"
 
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

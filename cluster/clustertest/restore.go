@@ -8,8 +8,8 @@ import (
 	"testing/fstest"
 	"time"
 
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
 	"pim-ssh/cluster/storage"

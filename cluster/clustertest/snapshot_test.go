@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/cluster/clustertest/network"
 )
 

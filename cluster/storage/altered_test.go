@@ -15,8 +15,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest/soak"
+	"pim-ssh/broker/protocol/logtree"
 )
 
 // flipSeed seeds the random choice of which bytes to corrupt.
@@ -201,10 +201,10 @@ func TestEachAlteredByteOfEventsDBIsNoticedOrHarmless(t *testing.T) {
 // TestEachAlteredByteOfASealedLogIsNoticed alters a bundle's file and the carryover's, where every byte counts, and what
 // events.db keeps of them.
 func TestEachAlteredByteOfASealedLogIsNoticed(t *testing.T) {
-	l := newTestLog(t, 3*audit.Width+60)
+	l := newTestLog(t, 3*logtree.Width+60)
 	l.compact()
 	l.growTo(len(l.leaves))
-	c := l.archiveSnapshotOf(audit.Width)
+	c := l.archiveSnapshotOf(logtree.Width)
 	l.must(l.Drop(c))
 	l.compact()
 	l.must(errors.Join(l.rewrite(), l.Close())) // few pages are unused

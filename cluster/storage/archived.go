@@ -9,9 +9,9 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 )
 
@@ -194,7 +194,7 @@ func (l *EventLog) Drop(c *carryover.Snapshot) error {
 		return err
 	}
 	// Remove any file that an interrupted sealNext left behind.
-	if err := atomicfile.RemoveNoSync(l.bundlePath(l.tail / audit.Width)); err != nil {
+	if err := atomicfile.RemoveNoSync(l.bundlePath(l.tail / logtree.Width)); err != nil {
 		return err
 	}
 

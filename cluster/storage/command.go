@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

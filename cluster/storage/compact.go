@@ -11,15 +11,15 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/logtree"
 )
 
 const (
 	// pruneMax is the largest number of events that are deleted from events.db in place, after they were copied to
 	// compressed files. If there are more, the database is rewritten instead. bbolt never shrinks a file, so a large
 	// deletion would leave a long list of free pages, which bbolt writes again at every commit.
-	pruneMax = 4 * audit.Width
+	pruneMax = 4 * logtree.Width
 	// removeMax is how many archived bundles are removed in one step.
 	removeMax = 1024
 	// rewrittenFile is the name of the next events.db until it is complete.
@@ -30,7 +30,7 @@ const (
 func (l *EventLog) NeedsCompaction() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return !l.isCompact.Load() || l.tail+audit.Width <= l.Len()
+	return !l.isCompact.Load() || l.tail+logtree.Width <= l.Len()
 }
 
 // Compact moves events from events.db into compressed files, in bundles of 256. Each call does only one short step of
@@ -48,7 +48,7 @@ func (l *EventLog) compactStep() error {
 	if isDone, err := l.removeArchived(); err != nil || !isDone {
 		return err
 	}
-	if l.tail+audit.Width <= l.Len() {
+	if l.tail+logtree.Width <= l.Len() {
 		// Move all full bundles into compressed files first, so that a later rewrite of events.db has little to copy.
 		return l.sealNext()
 	}
@@ -120,7 +120,7 @@ func deleteBefore(b *bbolt.Bucket, end uint64) error {
 // removeArchived removes up to removeMax archived bundles. It deletes their files before their rows in events.db, so
 // that a crash leaves no orphaned file.
 func (l *EventLog) removeArchived() (isDone bool, err error) {
-	end := l.archived.Size / audit.Width
+	end := l.archived.Size / logtree.Width
 	from, err := l.firstKey(bucketBundles, end)
 	if err != nil || from == end {
 		return err == nil, err

@@ -10,8 +10,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

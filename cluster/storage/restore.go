@@ -12,11 +12,11 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 
@@ -28,7 +28,7 @@ var restoreKey = []byte("pim-restore")
 const (
 	restoredIndex = 1
 	restoredTerm  = 1
-	restoreBatch  = audit.Width // events written at once
+	restoreBatch  = logtree.Width // events written at once
 )
 
 // Restored is the input to Restore.
@@ -116,7 +116,7 @@ func writeEvents(log *EventLog, from *carryover.Snapshot, events iter.Seq2[[]byt
 	flush := func() error {
 		err := log.Append(log.Len(), batch)
 		batch = batch[:0:0]
-		for err == nil && log.Len() >= audit.Width && state.Rules() >= feature.Compression && log.NeedsCompaction() {
+		for err == nil && log.Len() >= logtree.Width && state.Rules() >= feature.Compression && log.NeedsCompaction() {
 			err = log.Compact() // Compress as we go. Otherwise the whole audit log would have to fit on the disk uncompressed.
 		}
 		return err

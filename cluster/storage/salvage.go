@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 )
 
 // salvageBatch is how many events are read at once.

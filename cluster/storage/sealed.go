@@ -12,9 +12,9 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -62,14 +62,14 @@ func (l *EventLog) readBundle(n uint64) (b sealedBundle, err error) {
 // files.
 func sealedEnd(tx *bbolt.Tx) uint64 {
 	if bundles := tx.Bucket(bucketBundles); bundles != nil {
-		return length(bundles) * audit.Width
+		return length(bundles) * logtree.Width
 	}
 	return 0
 }
 
 // bundlePath returns the name of a bundle's file: events/000.gz, events/x001/067.gz.
 func (l *EventLog) bundlePath(n uint64) string {
-	inAuditLog := tiles.BundlePath(n, audit.Width)
+	inAuditLog := tiles.BundlePath(n, logtree.Width)
 	return filepath.Join(l.dir, EventsDir, strings.TrimPrefix(inAuditLog, "tile/entries/")+tiles.GzipSuffix)
 }
 
@@ -84,7 +84,7 @@ type sealedEvents struct {
 // readSealed reads and verifies the events in [index, end) from their compressed file. It decompresses whole sections
 // of the file, so the result may include neighbouring events. The caller holds one of the log's locks.
 func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
-	b, err := l.readBundle(index / audit.Width)
+	b, err := l.readBundle(index / logtree.Width)
 	if err != nil {
 		return sealedEvents{}, err
 	}
@@ -99,7 +99,7 @@ func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 		b.members = b.members[1:]
 	}
 
-	file, err := openSealed(l.bundlePath(index / audit.Width))
+	file, err := openSealed(l.bundlePath(index / logtree.Width))
 	if err != nil {
 		return read, err
 	}
@@ -124,7 +124,7 @@ func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 // sealNext writes the oldest unsealed bundle to a compressed file. The events also stay in events.db until they are
 // pruned. The caller holds l.compacting.
 func (l *EventLog) sealNext() error {
-	n := l.tail / audit.Width
+	n := l.tail / logtree.Width
 	b, data, err := l.compressNext()
 	if err == nil {
 		err = l.writeSealed(l.bundlePath(n), data)
@@ -139,13 +139,13 @@ func (l *EventLog) sealNext() error {
 			return err
 		}
 		return putValues(bundles, n, [][]byte{b.encode(n)})
-	}, func() { l.tail += audit.Width })
+	}, func() { l.tail += logtree.Width })
 }
 
 // compressNext compresses the oldest bundle of events that is not sealed yet. It returns the metadata to store in
 // events.db, and the contents of the bundle's file.
 func (l *EventLog) compressNext() (b sealedBundle, data []byte, err error) {
-	events, values, err := l.readTail(l.tail, l.tail+audit.Width)
+	events, values, err := l.readTail(l.tail, l.tail+logtree.Width)
 	if err == nil {
 		b.before, err = l.tailSum(l.tail)
 	}
@@ -196,7 +196,7 @@ func appendMember(to []byte, level int, group [][]byte) []byte {
 func (l *EventLog) SealedBundles() (first, end uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.archived.Size / audit.Width, l.tail / audit.Width
+	return l.archived.Size / logtree.Width, l.tail / logtree.Width
 }
 
 // Bundle reads bundle n, a group of 256 events. If the bundle already has its own compressed file, Bundle returns only
@@ -207,7 +207,7 @@ func (l *EventLog) SealedBundles() (first, end uint64) {
 func (l *EventLog) Bundle(n, width uint64) (data []byte, path string, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	switch index := n * audit.Width; {
+	switch index := n * logtree.Width; {
 	case index < l.archived.Size:
 		return nil, "", errArchived(index)
 	case index < l.tail:
@@ -216,7 +216,7 @@ func (l *EventLog) Bundle(n, width uint64) (data []byte, path string, err error)
 		return nil, "", fmt.Errorf("the event database ends at %d, before event %d", l.Len(), index+width)
 	}
 
-	values, err := l.values(bucketEvents, n*audit.Width, n*audit.Width+width)
+	values, err := l.values(bucketEvents, n*logtree.Width, n*logtree.Width+width)
 	size := 0
 	for _, value := range values {
 		size += len(value) + 64

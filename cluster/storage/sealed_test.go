@@ -10,11 +10,11 @@ import (
 	"sync"
 	"testing"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
 )
 
 // testLog is an event log on an in-memory file system, with a list of prepared events to append to it.
@@ -107,7 +107,7 @@ func (l *testLog) wantAll(first, size int) {
 	}
 	want := sumAfter(nothing, l.leaves[:first])
 	for n := first; n <= size; n++ {
-		if n%audit.Width < 2 || n%50 < 2 || n == size {
+		if n%logtree.Width < 2 || n%50 < 2 || n == size {
 			if sum, err := l.Sum(uint64(n)); err != nil || sum != want {
 				l.t.Fatalf("wrong checksum of the first %d events (error: %v)", n, err)
 			}
@@ -124,18 +124,18 @@ func (l *testLog) wantFiles(want ...string) {
 }
 
 func TestLogReadsTheSameAfterEachStepOfCompaction(t *testing.T) {
-	l := newTestLog(t, 7*audit.Width+60)
-	for _, size := range []int{5*audit.Width + 3, 6 * audit.Width, len(l.leaves)} { // a rewrite, an empty tail, a prune
+	l := newTestLog(t, 7*logtree.Width+60)
+	for _, size := range []int{5*logtree.Width + 3, 6 * logtree.Width, len(l.leaves)} { // a rewrite, an empty tail, a prune
 		l.growTo(size)
 		before := usedPart(t, filepath.Join(l.dir, EventsFile))
 		for isDone := false; !isDone; l.wantAll(0, size) {
 			l.must(l.Compact())
 			isDone = !l.NeedsCompaction()
 		}
-		if first, err := l.firstKey(bucketEvents, l.Len()); err != nil || first != l.Len()/audit.Width*audit.Width {
+		if first, err := l.firstKey(bucketEvents, l.Len()); err != nil || first != l.Len()/logtree.Width*logtree.Width {
 			t.Errorf("of %d events, events.db has those from %d on: %v", size, first, err)
 		}
-		if after := usedPart(t, filepath.Join(l.dir, EventsFile)); size < 6*audit.Width && after > before/10 {
+		if after := usedPart(t, filepath.Join(l.dir, EventsFile)); size < 6*logtree.Width && after > before/10 {
 			t.Errorf("events.db had %d bytes and has %d", before, after)
 		}
 		l.compact() // large events are compressed from here on
@@ -147,8 +147,8 @@ func TestLogReadsTheSameAfterEachStepOfCompaction(t *testing.T) {
 }
 
 func TestLogIsReadAndAppendedToWhileItIsCompacted(t *testing.T) {
-	l := newTestLog(t, 9*audit.Width)
-	l.growTo(6 * audit.Width)
+	l := newTestLog(t, 9*logtree.Width)
+	l.growTo(6 * logtree.Width)
 	var others sync.WaitGroup
 	others.Go(func() {
 		for i := l.Len(); i < uint64(len(l.leaves)); i += 4 {
@@ -172,9 +172,9 @@ func TestLogIsReadAndAppendedToWhileItIsCompacted(t *testing.T) {
 }
 
 func TestDropKeepsWhatTheCarryoverKeeps(t *testing.T) {
-	whole := newTestLog(t, 3*audit.Width+10)
-	first := whole.archiveSnapshotOf(audit.Width)
-	second := whole.archiveSnapshotOf(2 * audit.Width)
+	whole := newTestLog(t, 3*logtree.Width+10)
+	first := whole.archiveSnapshotOf(logtree.Width)
+	second := whole.archiveSnapshotOf(2 * logtree.Width)
 	for name, prepare := range map[string]func(*testLog){
 		"an empty log":   func(*testLog) {},
 		"a shorter log":  func(l *testLog) { l.growTo(300); l.compact() },
@@ -187,10 +187,10 @@ func TestDropKeepsWhatTheCarryoverKeeps(t *testing.T) {
 		l := whole.onNewDisk()
 		prepare(l)
 		l.must(errors.Join(l.Drop(second), l.Drop(first)))
-		l.wantAll(2*audit.Width, max(2*audit.Width, int(l.Len())))
+		l.wantAll(2*logtree.Width, max(2*logtree.Width, int(l.Len())))
 		l.growTo(len(l.leaves))
 		l.compact()
-		l.wantAll(2*audit.Width, len(l.leaves))
+		l.wantAll(2*logtree.Width, len(l.leaves))
 		l.wantFiles("002.gz", "carryover-512")
 		if c, err := l.ArchiveSnapshot(); err != nil || !bytes.Equal(c.Bytes(), second.Bytes()) {
 			t.Errorf("the carryover: %v", err)
@@ -217,7 +217,7 @@ func TestDropRefusesTheCarryoverOfOtherEvents(t *testing.T) {
 	l := newTestLog(t, 300)
 	other := newTestLog(t, 300)
 	l.growTo(300)
-	if err := l.Drop(other.archiveSnapshotOf(audit.Width)); !errors.Is(err, ErrDamaged) {
+	if err := l.Drop(other.archiveSnapshotOf(logtree.Width)); !errors.Is(err, ErrDamaged) {
 		t.Errorf("Drop: %v", err)
 	}
 	l.wantAll(0, 300)
@@ -225,7 +225,7 @@ func TestDropRefusesTheCarryoverOfOtherEvents(t *testing.T) {
 
 func TestQuarantineTakesTheSealedFiles(t *testing.T) {
 	d := newTestDisk(t)
-	d.refuse(audit.Width)
+	d.refuse(logtree.Width)
 	d.must(d.log.Compact())
 	d.close()
 	salvaged, err := Salvage(d.config.Dir)

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // unfinishedFile is the temporary name of a file in EventsDir while it is being written.

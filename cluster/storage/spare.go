@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // SpareFile is the name of a file that only reserves disk space. The space is released just before archived events are

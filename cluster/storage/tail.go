@@ -9,8 +9,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

@@ -10,8 +10,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 )
 
 // testDisk is a broker's data directory, which a test writes to in the same way as a running node would.

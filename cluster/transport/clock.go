@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )

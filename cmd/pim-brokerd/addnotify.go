@@ -16,10 +16,10 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/cmd/internal/program"
 )

@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/internal/exporter"
 	"pim-ssh/cmd/pim-brokerd/metrics"
 )

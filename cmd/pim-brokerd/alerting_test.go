@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-brokerd/metrics"
 )
 

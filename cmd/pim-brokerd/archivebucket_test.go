@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit/archive/store/s3test"
+	"pim-ssh/broker/auditor/archive/store/s3test"
 )
 
 // The auditor, who can only read, has keys in ~/.aws. The operator gets them from the guide's credential_process.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/history"

@@ -17,14 +17,14 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster/storage"
@@ -56,13 +56,13 @@ func (r *archiving) report(report statement.Report) api.Answer {
 }
 
 // checkpoint waits until a broker has signed a checkpoint of more than the given number of events, and returns it.
-func (r *archiving) checkpoint(name statement.BrokerName, events uint64) (signed audit.Signed) {
+func (r *archiving) checkpoint(name statement.BrokerName, events uint64) (signed logtree.Signed) {
 	r.t.Helper()
 	auditLog := r.at(name, "frank").Record(r.t.Context())
 	chain := r.deployment.Chain
 	r.waitFor("a checkpoint", func() bool {
-		text, _ := auditLog(audit.PathCheckpoint)
-		signed, _ = audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
+		text, _ := auditLog(logtree.PathCheckpoint)
+		signed, _ = logtree.Open(text, chain.Deployment(), chain.Current().LogKeys())
 		return signed.Size > events
 	})
 	return signed
@@ -111,7 +111,7 @@ func (r *testCluster) waitForView(what string, holds func(api.BrokerView) bool, 
 func (r *archiving) waitForDrop(names ...statement.BrokerName) {
 	r.t.Helper()
 	r.waitForView("the drop", func(b api.BrokerView) bool { return b.First == r.carryover.Size() && b.NotDropped == "" }, names...)
-	last := tiles.BundlePath(r.carryover.Size()/audit.Width-1, audit.Width)
+	last := tiles.BundlePath(r.carryover.Size()/logtree.Width-1, logtree.Width)
 	for _, name := range names {
 		r.waitFor("the bundles are removed", func() bool {
 			left, _ := filepath.Glob(filepath.Join(r.brokers[name].dir, auditLogDir, last+"*"))
@@ -122,7 +122,7 @@ func (r *archiving) waitForDrop(names ...statement.BrokerName) {
 
 // before describes what happened before the first period was archived.
 type before struct {
-	seen    audit.Signed // the last checkpoint that web1 saw before it went offline
+	seen    logtree.Signed // the last checkpoint that web1 saw before it went offline
 	grant   broker.GrantID
 	blocked statement.Key
 }
@@ -262,7 +262,7 @@ func (r *archiving) checkHost(name statement.BrokerName, was before, head statem
 		Identity: r.host, Blocks: broker.BlocksDigest(nil)})
 	r.must(err)
 	defer host.Close()
-	if err := audit.Extends(host.Record(r.t.Context()), was.seen.LogHead, head); err != nil {
+	if err := logtree.Extends(host.Record(r.t.Context()), was.seen.LogHead, head); err != nil {
 		r.t.Errorf("%s does not prove the record's growth: %v", name, err)
 	}
 	stream, err := host.Watch(r.t.Context(), new(was.seen.Size-1))

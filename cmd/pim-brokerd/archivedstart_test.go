@@ -13,12 +13,12 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )
@@ -157,7 +157,7 @@ func (r *testCluster) msUntilReady(name statement.BrokerName) float64 {
 	ctx := r.t.Context()
 	frank := r.at(name, "frank")
 	return r.msUntil("it is ready", func() bool {
-		_, err := frank.Record(ctx)(audit.PathCheckpoint)
+		_, err := frank.Record(ctx)(logtree.PathCheckpoint)
 		if err == nil {
 			_, err = frank.Alerts(ctx, false)
 		}

@@ -5,19 +5,19 @@ import (
 	"path/filepath"
 	"time"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/packaging/test/wait"
 )
 
 // checkAuditLog verifies the running broker's whole audit log, both through the API and on disk, and checks that it is
 // consistent with the earlier checkpoints in before. It returns the newest checkpoint.
-func (p *process) checkAuditLog(before ...audit.Signed) audit.Signed {
+func (p *process) checkAuditLog(before ...logtree.Signed) logtree.Signed {
 	p.t.Helper()
-	var newest audit.Signed
-	for _, source := range []audit.Source{p.as("frank").Record(p.t.Context()),
+	var newest logtree.Signed
+	for _, source := range []logtree.Source{p.as("frank").Record(p.t.Context()),
 		tiles.FromFS(os.DirFS(filepath.Join(p.dir, "broker", "record")))} {
 		signed, err := checkpoint(p, source)
 		if err != nil {
@@ -34,14 +34,14 @@ func (p *process) checkAuditLog(before ...audit.Signed) audit.Signed {
 }
 
 // checkpoint returns the broker's checkpoint. It retries, because a broker publishes its first one shortly after it starts.
-func checkpoint(p *process, source audit.Source) (audit.Signed, error) {
+func checkpoint(p *process, source logtree.Source) (logtree.Signed, error) {
 	var text []byte
 	err := wait.Retry(time.Minute, func() (err error) {
-		text, err = source(audit.PathCheckpoint)
+		text, err = source(logtree.PathCheckpoint)
 		return err
 	})
 	if err != nil {
-		return audit.Signed{}, err
+		return logtree.Signed{}, err
 	}
-	return audit.Open(text, p.chain.Deployment(), p.chain.Current().LogKeys())
+	return logtree.Open(text, p.chain.Deployment(), p.chain.Current().LogKeys())
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/verifylog"
+	"pim-ssh/broker/protocol/logtree"
 )
 
 // BenchmarkBackup runs the real command with one history archived and with ten times that, each with the same events
@@ -35,7 +35,7 @@ func BenchmarkBackup(b *testing.B) {
 				r.must(err)
 				auditLog := r.as("frank").Record(b.Context())
 				r.waitFor("the checkpoint", func() bool {
-					text, _ := auditLog(audit.PathCheckpoint)
+					text, _ := auditLog(logtree.PathCheckpoint)
 					signed, _ := verifylog.OpenCheckpoint(r.deployment.Chain, text)
 					return signed.Size > answer.Index
 				})

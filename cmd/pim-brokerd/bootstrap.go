@@ -9,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cmd/internal/program"

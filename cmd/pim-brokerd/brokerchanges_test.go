@@ -15,7 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 )
 

@@ -8,9 +8,9 @@ import (
 	"os"
 	"strings"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/server/notify"
-	"pim-ssh/broker/yamlfile"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cmd/internal/program"
 )

@@ -10,11 +10,11 @@ import (
 	"reflect"
 	"strings"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/internal/exporter"
 )
 

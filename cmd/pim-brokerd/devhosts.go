@@ -13,10 +13,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/packaging/test/wait"
 )
 

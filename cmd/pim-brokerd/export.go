@@ -12,10 +12,10 @@ import (
 	"filippo.io/age"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/backup"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/auditlog/verifylog"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
@@ -70,25 +70,25 @@ func exportCommand(flags *flag.FlagSet) program.Action {
 
 // export writes the audit log from this broker's disk to a new backup file. It first verifies the events as an auditor
 // would, and signs a checkpoint for them with this broker's log key.
-func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage.Salvaged, error) {
+func export(c config, path string, keys []age.Recipient) (logtree.Signed, *storage.Salvaged, error) {
 	found, err := storage.Salvage(c.Dir)
 	if err != nil {
-		return audit.Signed{}, nil, fmt.Errorf("%w; if the broker is running, stop it first: systemctl stop pim-brokerd", err)
+		return logtree.Signed{}, nil, fmt.Errorf("%w; if the broker is running, stop it first: systemctl stop pim-brokerd", err)
 	}
 	defer found.Close()
 
 	log, err := signer.Open(c.Log)
 	if err != nil {
-		return audit.Signed{}, nil, err
+		return logtree.Signed{}, nil, err
 	}
 	signed, err := signAuditLog(c, found, log)
 	if err != nil {
-		return audit.Signed{}, nil, err
+		return logtree.Signed{}, nil, err
 	}
 
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return audit.Signed{}, nil, err
+		return logtree.Signed{}, nil, err
 	}
 	head := backup.Head{Signed: signed.Text, From: found.ArchiveSnapshot}
 	err = backup.Write(out, backup.BackupKind, head, keys, func(sealed *backup.Writer) error {
@@ -103,42 +103,42 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 		return nil
 	})
 	if err = errors.Join(err, out.Sync(), out.Close()); err != nil {
-		return audit.Signed{}, nil, errors.Join(err, os.Remove(path))
+		return logtree.Signed{}, nil, errors.Join(err, os.Remove(path))
 	}
 	return signed, found, nil
 }
 
 // signAuditLog verifies the salvaged events and signs a checkpoint for them with this broker's log key. It fails if they
 // contradict a checkpoint that the broker signed earlier.
-func signAuditLog(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed, error) {
+func signAuditLog(c config, found *storage.Salvaged, log ssh.Signer) (logtree.Signed, error) {
 	tree := tiles.TreeAfter(found.ArchiveSnapshot.Edge(), nil)
 	for leaf, err := range found.Events() {
 		if err != nil {
-			return audit.Signed{}, err
+			return logtree.Signed{}, err
 		}
 		tree.Add(leaf)
 	}
 
 	chain := found.State.Chain()
 	head, _ := tree.Head(tree.Size())
-	text, err := audit.Sign(audit.Checkpoint{Deployment: chain.Deployment(), LogHead: head,
+	text, err := logtree.Sign(logtree.Checkpoint{Deployment: chain.Deployment(), LogHead: head,
 		State: found.State.Digest()}, log)
 	if err != nil {
-		return audit.Signed{}, err
+		return logtree.Signed{}, err
 	}
 
 	before, err := signedBefore(c.Dir, chain.Deployment(), log)
 	if err != nil {
-		return audit.Signed{}, err
+		return logtree.Signed{}, err
 	}
 	whole, err := backup.Verify(verifylog.Leaves{All: found.Events(), Checkpoint: text, Before: before,
 		Pinned: chain, Now: endOfTime, From: found.ArchiveSnapshot})
 	if err != nil {
-		return audit.Signed{}, fmt.Errorf("the events on this disk failed verification, so they cannot be restored: %w", err)
+		return logtree.Signed{}, fmt.Errorf("the events on this disk failed verification, so they cannot be restored: %w", err)
 	}
 	for _, signed := range before {
 		if signed.Size > whole.Signed.Size {
-			return audit.Signed{},
+			return logtree.Signed{},
 				fmt.Errorf("events are missing: this broker has signed %d events, but its disk contains only %d",
 					signed.Size, whole.Signed.Size)
 		}
@@ -152,7 +152,7 @@ const endOfTime = statement.Time(1) << 40
 
 // signedBefore reads the newest checkpoint that this broker published, if it ever did.
 func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]verifylog.Seen, error) {
-	text, err := os.ReadFile(filepath.Join(dir, auditLogDir, audit.PathCheckpoint))
+	text, err := os.ReadFile(filepath.Join(dir, auditLogDir, logtree.PathCheckpoint))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -164,7 +164,7 @@ func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]veri
 	if err != nil {
 		return nil, err
 	}
-	signed, err := audit.Open(text, deployment, map[statement.BrokerName]statement.Key{"": own})
+	signed, err := logtree.Open(text, deployment, map[statement.BrokerName]statement.Key{"": own})
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "pim-brokerd: the last checkpoint is damaged, so the backup was not compared with it: %v\n", err)
 		return nil, nil

@@ -14,8 +14,8 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 func TestAGrantForAHundredHostsPassesAStockRsyslog(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 )
 
 func TestMetricsShowTheLimitsThatThePageLists(t *testing.T) {

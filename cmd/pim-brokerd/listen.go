@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/cmd/internal/program"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 )

@@ -14,10 +14,10 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/alert"
+	"pim-ssh/broker/rules/alert"
 )
 
 // idsSince returns the IDs of all events from index first onwards, and the IDs of their alerts.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/fleet"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 )
 
@@ -95,8 +95,8 @@ func (r *testCluster) awaitCheckpoints() {
 	for _, name := range r.names {
 		source := r.at(name, "frank").Record(r.t.Context())
 		r.waitFor("the checkpoint of "+string(name), func() bool {
-			text, _ := source(audit.PathCheckpoint)
-			signed, err := audit.Open(text, r.deployment.Chain.Deployment(), r.deployment.Chain.Current().LogKeys())
+			text, _ := source(logtree.PathCheckpoint)
+			signed, err := logtree.Open(text, r.deployment.Chain.Deployment(), r.deployment.Chain.Current().LogKeys())
 			return err == nil && signed.Size > last.Index
 		})
 	}

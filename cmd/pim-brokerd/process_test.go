@@ -19,12 +19,12 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/fleet"
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/packaging/test/ports"
@@ -161,7 +161,7 @@ func TestKillNineLosesNothingAcknowledged(t *testing.T) {
 	p := newProcess(t)
 	var mu sync.Mutex
 	var all []acknowledged
-	var signed []audit.Signed
+	var signed []logtree.Signed
 	kills := 30
 	if !soak.On {
 		kills = 3

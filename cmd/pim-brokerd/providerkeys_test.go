@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"

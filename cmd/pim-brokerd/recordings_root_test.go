@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // TestRecordingsLeaveRoomForRaft gives two of three brokers one small disk, and fills it with recordings.

@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

@@ -16,11 +16,11 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/backup"
+	"pim-ssh/broker/auditlog/backup"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )
@@ -177,12 +177,12 @@ func TestBackupAndRestoreBesideAnArchive(t *testing.T) {
 
 // wantHostProof checks that a broker can prove to a host that the audit log extends seen, a checkpoint from the
 // archived period.
-func (r *backingUp) wantHostProof(name statement.BrokerName, seen audit.Signed) {
+func (r *backingUp) wantHostProof(name statement.BrokerName, seen logtree.Signed) {
 	r.t.Helper()
 	host, err := api.NewClient(api.Config{Policy: r.deployment.Chain.Current(), Address: r.brokers[name].address, Identity: r.host})
 	r.must(err)
 	defer host.Close()
-	r.must(audit.Extends(host.Record(r.t.Context()), seen.LogHead, r.checkpoint(name, r.carryover.Size()).LogHead))
+	r.must(logtree.Extends(host.Record(r.t.Context()), seen.LogHead, r.checkpoint(name, r.carryover.Size()).LogHead))
 }
 
 // wantForgeriesRefused checks that cluster restore refuses a backup whose archive snapshot was changed. Anybody who

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 )
 

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/logtree"
 )
 
 // copyOldTiles completes a restored broker's audit log. The log's Merkle tree is stored in files called tiles, and
@@ -18,7 +18,7 @@ import (
 // copyOldTiles copies those tiles from this broker's earlier audit logs, or from the archive directory if one is given.
 // A missing tile only causes a warning.
 func copyOldTiles(dir, archive string, edge tiles.Edge) error {
-	var sources []audit.Source
+	var sources []logtree.Source
 	earlier, _ := fs.Glob(os.DirFS(dir), auditLogDir+"-before-epoch-*") // the pattern is well formed
 	for _, name := range earlier {
 		sources = append(sources, tiles.FromFS(os.DirFS(filepath.Join(dir, name))))
@@ -61,7 +61,7 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 
 // findTile reads the named Merkle tree tile from each source in turn. It returns the first copy that passes check, or
 // nil.
-func findTile(sources []audit.Source, name string, check func([]byte) error) []byte {
+func findTile(sources []logtree.Source, name string, check func([]byte) error) []byte {
 	for _, source := range sources {
 		if data, err := source(name); err == nil && check(data) == nil {
 			return data

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )
@@ -102,8 +102,8 @@ func (r *testCluster) awaitPublished(name statement.BrokerName, events uint64) {
 	auditor := r.at(name, "frank")
 	chain := r.deployment.Chain
 	for end := time.Now().Add(20 * waitTimeout); time.Now().Before(end); pause(r.t.Context(), time.Second) {
-		text, _ := os.ReadFile(filepath.Join(r.brokers[name].dir, auditLogDir, audit.PathCheckpoint))
-		signed, err := audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
+		text, _ := os.ReadFile(filepath.Join(r.brokers[name].dir, auditLogDir, logtree.PathCheckpoint))
+		signed, err := logtree.Open(text, chain.Deployment(), chain.Current().LogKeys())
 		if err != nil || signed.Size < events {
 			continue
 		}

@@ -16,12 +16,12 @@ import (
 	"strings"
 	"syscall"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cmd/internal/program"
 )

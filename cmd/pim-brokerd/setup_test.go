@@ -13,9 +13,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
+	"pim-ssh/broker/rules/event"
 )
 
 // newBroker is a machine on which the broker's package is installed, but not yet set up.

@@ -18,11 +18,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -228,7 +228,7 @@ func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup,
 }
 
 func hasPublished(dir string) bool {
-	return filecheck.Exists(filepath.Join(dir, auditLogDir, audit.PathCheckpoint))
+	return filecheck.Exists(filepath.Join(dir, auditLogDir, logtree.PathCheckpoint))
 }
 
 // setAsideUnfinished quarantines partial data from an interrupted policy upload. Call it only while the broker is

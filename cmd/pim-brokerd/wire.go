@@ -23,8 +23,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/server/publish"

@@ -5,9 +5,9 @@ import (
 	"io"
 	"os"
 
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/yamlfile"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/cmd/internal/program"
 )
 

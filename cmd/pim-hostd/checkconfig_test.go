@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/yamlfile"
 )
 
 func writeConfig(t *testing.T, text string) string {

@@ -7,7 +7,7 @@ import (
 	"flag"
 	"os"
 
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/agent/blocklist"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"

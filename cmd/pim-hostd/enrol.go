@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"strings"
 
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/internal/program"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/clock"

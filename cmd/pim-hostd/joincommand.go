@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/join"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/configfiles"
 )

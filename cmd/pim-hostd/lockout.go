@@ -13,9 +13,9 @@ import (
 	"golang.org/x/term"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/storage"

@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"time"
 
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/enforce"

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/pam/finding"
 )
 

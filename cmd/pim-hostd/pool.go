@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/clock"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/uplink/follow"
 )
 
 // powerOffLimit is the timeout for sending the last reports at shutdown. It is short because the agent still has to

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"

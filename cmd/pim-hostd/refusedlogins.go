@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/pam/system"
 )
 

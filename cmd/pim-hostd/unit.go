@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/enforce/configfiles"

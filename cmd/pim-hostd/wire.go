@@ -28,6 +28,7 @@ import (
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/expiry"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hostd"
 	"pim-ssh/pam/recording/protocol"
@@ -42,7 +43,6 @@ import (
 	"pim-ssh/pam/system/pids"
 	"pim-ssh/pam/system/sshd"
 	"pim-ssh/pam/system/sshd/hostkeys"
-	"pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/link"
 )
 

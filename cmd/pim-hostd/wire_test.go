@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 )
 
 func TestTheAgentDoesNotStartOnAnIncompleteMachine(t *testing.T) {

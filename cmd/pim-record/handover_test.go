@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 func TestRequiredRecordingOfSudoNeedsAnAgentButNoTerminalLog(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/packaging/test/wait"
 )
 

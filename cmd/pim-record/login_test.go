@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/recording/protocol"
 )

@@ -19,7 +19,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/cmd/internal/about"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/system/pids"

@@ -22,11 +22,11 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	events "pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/recording"
+	events "pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
@@ -160,8 +160,8 @@ func (s *stolenBroker) events(t *testing.T) (all []events.Event) {
 	t.Helper()
 	auditLog := tiles.FromFS(os.DirFS(filepath.Join(s.disk, "record")))
 	key, errKey := statement.KeyOf(s.front.LogKey.PublicKey())
-	text, errText := auditLog(audit.PathCheckpoint)
-	signed, errOpen := audit.Open(text, s.front.Deployment, map[statement.BrokerName]statement.Key{"b1": key})
+	text, errText := auditLog(logtree.PathCheckpoint)
+	signed, errOpen := logtree.Open(text, s.front.Deployment, map[statement.BrokerName]statement.Key{"b1": key})
 	_, err := tiles.ReadAfter(tiles.Edge{}, auditLog, signed.LogHead, func(_ uint64, leaf []byte) {
 		e, err := events.Decode(leaf)
 		if err != nil {

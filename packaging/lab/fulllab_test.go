@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"

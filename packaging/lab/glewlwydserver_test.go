@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/api/issuer"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )

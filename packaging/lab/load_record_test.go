@@ -9,21 +9,21 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/wait"
 )
 
 // newestCheckpoint returns the audit log on a broker's disk, and its newest checkpoint.
-func (c *load) newestCheckpoint(t testing.TB, b string) (audit.Source, audit.Signed) {
+func (c *load) newestCheckpoint(t testing.TB, b string) (logtree.Source, logtree.Signed) {
 	t.Helper()
 	source := tiles.FromFS(os.DirFS(filepath.Join(c.Tree(t, b), auditLogDir)))
-	text, err := source(audit.PathCheckpoint)
+	text, err := source(logtree.PathCheckpoint)
 	if err != nil {
 		t.Fatal(err)
 	}
-	signed, err := audit.Open(text, c.deployment.Chain.Deployment(), c.deployment.Chain.Current().LogKeys())
+	signed, err := logtree.Open(text, c.deployment.Chain.Deployment(), c.deployment.Chain.Current().LogKeys())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func (c *load) newestCheckpoint(t testing.TB, b string) (audit.Source, audit.Sig
 
 // wantSameAuditLog waits until all brokers have checkpoints of the same size that cover every acknowledged message. It
 // checks that these are identical, and returns one. The load must be paused.
-func (c *load) wantSameAuditLog(t testing.TB) audit.Signed {
+func (c *load) wantSameAuditLog(t testing.TB) logtree.Signed {
 	t.Helper()
 	c.mu.Lock()
 	newest := uint64(0)
@@ -43,7 +43,7 @@ func (c *load) wantSameAuditLog(t testing.TB) audit.Signed {
 		newest = max(newest, k.answer.Index)
 	}
 	c.mu.Unlock()
-	all := make([]audit.Signed, len(brokers))
+	all := make([]logtree.Signed, len(brokers))
 	wait.Within(t, "checkpoints of one size", time.Minute, func() bool {
 		for i, b := range brokers {
 			_, all[i] = c.newestCheckpoint(t, b)

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )
@@ -56,8 +56,8 @@ func (s fullLab) exportedRuns(t testing.TB, word string) map[string]int {
 func (s fullLab) sealedLog(t testing.TB) (kept, uncompressed float64) {
 	dir := filepath.Join(s.Tree(t, "b1"), "var/lib/pim-ssh/broker")
 	events := len(s.log(t))
-	bundles := (events + audit.Width - 1) / audit.Width
-	for ; events < bundles*audit.Width; events += 2 {
+	bundles := (events + logtree.Width - 1) / logtree.Width
+	for ; events < bundles*logtree.Width; events += 2 {
 		s.pim(t, "alice", "cancel", s.ask(t, "alice", "db-admin@db1", "1h")).Ended(t)
 	}
 	for n := range bundles {

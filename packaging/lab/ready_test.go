@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )

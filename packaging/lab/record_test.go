@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
@@ -128,7 +128,7 @@ func (s fullLab) splitView(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	another, err := audit.Sign(audit.Checkpoint{Deployment: deployment,
+	another, err := logtree.Sign(logtree.Checkpoint{Deployment: deployment,
 		LogHead: statement.LogHead{Size: 3, Root: statement.HashOf([]byte("another log"))}}, key)
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	brokerevent "pim-ssh/broker/event"
+	brokerevent "pim-ssh/broker/rules/event"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	brokerevent "pim-ssh/broker/event"
+	brokerevent "pim-ssh/broker/rules/event"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 )

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/certs"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"

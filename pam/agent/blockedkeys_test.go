@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest"

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/wait"

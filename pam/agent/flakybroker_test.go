@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/servertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/inflight"
 	"pim-ssh/pam/clock"
 )
 

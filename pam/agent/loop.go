@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/statement"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/expiry"

@@ -9,12 +9,12 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hosttest/lyingbrokers"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/uplink/follow"
 )
 
 // Brokers that lie cannot make this host give more than the model allows. Package lyingbrokers has the checks.

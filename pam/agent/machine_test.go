@@ -18,11 +18,12 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
@@ -30,7 +31,6 @@ import (
 	"pim-ssh/pam/storage/reserve"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/uplinktest"
 )
 

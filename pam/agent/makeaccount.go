@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/system"

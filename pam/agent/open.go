@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/agent/socketdir"
 	"pim-ssh/pam/clock"

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"

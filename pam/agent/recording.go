@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/module/wire"

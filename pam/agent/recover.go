@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/expiry"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/lib/inflight"
 )
 
 // The agent answers only a limited number of queries at once. Any user can tie up one of those slots, by running sudo

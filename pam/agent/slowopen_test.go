@@ -12,8 +12,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"

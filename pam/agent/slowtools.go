@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 )
 
 // endCheckPause is how often yieldingToEnds checks whether a grant must be ended, while the agent's loop waits for a

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest"

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/sudoers"

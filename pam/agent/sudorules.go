@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/pam/finding"
 )
 

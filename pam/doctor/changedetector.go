@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/filewatch"
 	"pim-ssh/pam/system/sshd"

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/pam/finding"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/health"

@@ -14,9 +14,9 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/system/sshd"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/privileges"

@@ -3,7 +3,7 @@ package doctor
 import (
 	"context"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/pam/finding"
 )
 

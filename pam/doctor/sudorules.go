@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"

@@ -3,7 +3,7 @@ package enforce
 import (
 	"path/filepath"
 
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/pam/enforce/configfiles"
 )
 

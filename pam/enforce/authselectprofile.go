@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/pam/enforce/configfiles"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/units"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 const (

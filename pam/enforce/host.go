@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/enforce/configfiles"

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/finding"

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/pam/enforce/configfiles"
 )
 

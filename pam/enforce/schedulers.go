@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"

@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/units"
 )

@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/finding"
 )

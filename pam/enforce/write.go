@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // WriteFile replaces one of our files atomically, because a half-written sudo or sshd file can allow more than the

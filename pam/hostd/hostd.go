@@ -6,14 +6,14 @@ import (
 	"context"
 	"sync"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/health"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/uplink/follow"
 )
 
 // Config holds the configuration of each component of the daemon. Callers leave out the fields that refer to the ledger

@@ -21,12 +21,12 @@ import (
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/sudoers"
-	"pim-ssh/pam/uplink/follow"
 )
 
 func TestMain(m *testing.M) { hosttest.RunTests(m) }

@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 )
 
@@ -47,12 +47,12 @@ func NewAuditLog(t testing.TB, size, changed int) AuditLog {
 }
 
 // Source returns a reader for the log's tiles.
-func (r AuditLog) Source() audit.Source { return tiles.FromFS(r.Files) }
+func (r AuditLog) Source() logtree.Source { return tiles.FromFS(r.Files) }
 
 // Signed returns the log's checkpoint, signed with key.
 func (r AuditLog) Signed(t testing.TB, d *brokertest.Deployment, key ssh.Signer) string {
 	t.Helper()
-	text, err := audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: r.Head}, key)
+	text, err := logtree.Sign(logtree.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: r.Head}, key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,9 +19,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
 // ScriptedBroker is a fake broker with the same TLS setup and HTTP routes as a real one. It sends whatever the test

@@ -17,8 +17,8 @@ import (
 	"log/slog"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/pool/tokenfile"

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/pam/storage"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/pool"
 	"pim-ssh/pam/storage"

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/protocol/poolenrol"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/pool/trustroot"

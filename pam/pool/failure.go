@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/pool/trustroot"

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/idtoken/tokencommand"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/tokencommand"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/pool/tokenfile"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/finding"
 )
 

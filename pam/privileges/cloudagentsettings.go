@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/yamlfile"
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/pam/system"
 )
 

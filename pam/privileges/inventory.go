@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/system"
 )
 

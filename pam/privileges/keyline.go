@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 )
 
 // keyLine is a line of a file with keys.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"

@@ -13,8 +13,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hostprivileges"
 )
 
 // Origin says which package installed a scanned file, and whether the file still matches that package.

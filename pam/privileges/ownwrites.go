@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/lists"
 )
 
 // OwnWrite is one change that pim-hostd enforce made. It explains only the exact transition from From to To, so anybody

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 )
 
 // addPolkitRules adds the administrator's polkit rules that can answer yes. The rules are programs, so we cannot tell

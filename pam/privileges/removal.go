@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/system"
 )
 

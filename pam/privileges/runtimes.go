@@ -4,7 +4,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // containerUnits start containers at boot. containerSettings can make a runtime run a program as root.

@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"unicode/utf8"
 
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/system"
 )
 

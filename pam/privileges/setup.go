@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/pam/system"
 )
 

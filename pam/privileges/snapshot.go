@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/enforce/configfiles"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 )
 
 // A file system whose server has stopped, such as a home directory on FUSE or NFS, makes every call wait forever. A scan

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/system"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"

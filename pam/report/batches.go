@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/feature"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )

@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/feature"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
 )

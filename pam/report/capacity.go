@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )

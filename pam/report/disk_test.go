@@ -17,7 +17,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/feature"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/wait"
 	"pim-ssh/pam/clock"

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/mask"
+	"pim-ssh/broker/lib/mask"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/storage"

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/mask"
+	"pim-ssh/broker/lib/mask"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
 )

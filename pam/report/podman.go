@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // podman has no daemon, so the programs that monitor and connect a container come from the session that started it.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/feature"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest/mounttest"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/privileges"
@@ -30,7 +30,7 @@ type Host interface {
 	IsRemoved() bool
 	// AccountOf returns the personal Unix account of the user who holds a grant, or "" if the grant is unknown.
 	AccountOf(grant string) statement.Account
-	// BrokerRules returns the brokers' rules version, which says what features they support (see broker/feature). It
+	// BrokerRules returns the brokers' rules version, which says what features they support (see broker/protocol/feature). It
 	// returns 0 until the version is known.
 	BrokerRules() int64
 	// HasDailyBudget reports whether the policy limits a host's reports per day.

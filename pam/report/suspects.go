@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/storage"

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/system"

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"

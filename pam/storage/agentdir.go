@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 )
 

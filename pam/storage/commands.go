@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // commandPath names an empty file that exists once a grant's command has been started. It is deleted together with the

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

@@ -9,8 +9,8 @@ import (
 	"io/fs"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 )
 

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/mfa"
 	"pim-ssh/broker/statement"
 )
 

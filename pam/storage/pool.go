@@ -5,7 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/protocol/poolenrol"
 )
 
 // HostUnder returns this host with the labels that the given policy assigns to it.

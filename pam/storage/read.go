@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // A read first checks the unsaved changes in memory. Otherwise it goes to the disk, because other programs write there

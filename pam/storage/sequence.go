@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // The agent must work while the state directory is full, read-only or hung. So each change is first made in memory, where

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/hosttest/killtest"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

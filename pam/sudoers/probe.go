@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 )

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/lib/inflight"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 )
 
 // SwitchLine is a line of nsswitch.conf.

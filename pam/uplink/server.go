@@ -24,12 +24,12 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/recording"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/uplink/link"
 )
 

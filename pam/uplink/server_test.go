@@ -20,9 +20,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/uplink/link"
 	"pim-ssh/pam/uplink/uplinktest"
 )

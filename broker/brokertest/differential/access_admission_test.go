@@ -9,9 +9,9 @@ import (
 
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/poolenrol"
 	"pim-ssh/broker/statement"
 )
 

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 )
 

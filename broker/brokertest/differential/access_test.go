@@ -13,9 +13,9 @@ import (
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"
 	"pim-ssh/broker/brokertest/seeded"
-	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/refusal"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/refusal"
 	"pim-ssh/broker/statement"
 )
 

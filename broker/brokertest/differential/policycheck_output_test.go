@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/exposure"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/policyfile/exposure"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	command "pim-ssh/cmd/pim-ssh/commands/policy"
 )

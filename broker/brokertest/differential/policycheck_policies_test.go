@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"pim-ssh/broker/brokertest/generate"
-	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

@@ -14,11 +14,11 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/seeded"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/exposure"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/policyfile/exposure"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/topictest"
-	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policyfile/lint"
+	"pim-ssh/broker/protocol/idtoken/claims"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -106,7 +106,7 @@ func TestTopicsOfRetention(t *testing.T) {
 func TestTopicsOfACheckpoint(t *testing.T) {
 	d := brokertest.New(t, nil)
 	head := statement.LogHead{Size: 1, Root: statement.Hash{1}}
-	text, err := audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: head, State: statement.Hash{1}}, d.LogKey)
+	text, err := logtree.Sign(logtree.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: head, State: statement.Hash{1}}, d.LogKey)
 	if err != nil {
 		t.Fatal(err)
 	}

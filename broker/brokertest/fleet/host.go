@@ -15,16 +15,16 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
-// These timings mirror the real agent's (pam/uplink/follow, pam/agent/ledger).
+// These timings mirror the real agent's (pam/follow, pam/agent/ledger).
 const (
 	firstPause   = 250 * time.Millisecond
 	lastPause    = 10 * time.Second
@@ -205,14 +205,14 @@ func (h *host) proveNewAuditLog(ctx context.Context, client *api.Client) {
 	ctx, cancel := context.WithTimeout(ctx, proveTimeout)
 	defer cancel()
 	source := client.RecordOnce(ctx)
-	if text, err := source(audit.PathCheckpoint); err == nil {
+	if text, err := source(logtree.PathCheckpoint); err == nil {
 		_ = h.proveCheckpoint(text, source)
 	}
 }
 
 // takeCheckpoint verifies a checkpoint, but at most once in each provePause. Checkpoints that arrive sooner after a
 // verified one are ignored.
-func (h *host) takeCheckpoint(text []byte, source audit.Source) error {
+func (h *host) takeCheckpoint(text []byte, source logtree.Source) error {
 	if time.Since(h.provedAt) < provePause {
 		return nil
 	}
@@ -220,10 +220,10 @@ func (h *host) takeCheckpoint(text []byte, source audit.Source) error {
 }
 
 // proveCheckpoint verifies that a checkpoint extends the audit log that the host saw last.
-func (h *host) proveCheckpoint(text []byte, source audit.Source) error {
-	shown, err := audit.Open(text, h.chain.Deployment(), h.chain.Current().LogKeys())
+func (h *host) proveCheckpoint(text []byte, source logtree.Source) error {
+	shown, err := logtree.Open(text, h.chain.Deployment(), h.chain.Current().LogKeys())
 	if err == nil && h.seen != nil {
-		err = audit.Extends(source, *h.seen, shown.LogHead)
+		err = logtree.Extends(source, *h.seen, shown.LogHead)
 	}
 	if err == nil {
 		h.seen = &shown.LogHead

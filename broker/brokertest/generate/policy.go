@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker/brokertest/model"
-	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 )
 

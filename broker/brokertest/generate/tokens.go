@@ -17,7 +17,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"testing"
 
-	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

@@ -12,12 +12,12 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 
@@ -107,15 +107,15 @@ func (q *Quarter) Write() {
 		q.steps = q.steps[1:]
 		q.Time = next.at
 		next.do()
-		for len(q.Leaves) >= audit.Width {
-			q.flush(audit.Width)
+		for len(q.Leaves) >= logtree.Width {
+			q.flush(logtree.Width)
 		}
 	}
 
 	q.flush(len(q.Leaves))
-	text, err := audit.Sign(audit.Checkpoint{Deployment: q.Chain.Deployment(), LogHead: q.written, State: q.State.Digest()}, q.LogKey)
+	text, err := logtree.Sign(logtree.Checkpoint{Deployment: q.Chain.Deployment(), LogHead: q.written, State: q.State.Digest()}, q.LogKey)
 	q.must(err)
-	q.must(os.WriteFile(filepath.Join(q.Dir, audit.PathCheckpoint), text, 0o600))
+	q.must(os.WriteFile(filepath.Join(q.Dir, logtree.PathCheckpoint), text, 0o600))
 }
 
 // Written returns the head of the events that are in Dir so far.

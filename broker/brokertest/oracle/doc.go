@@ -1,6 +1,6 @@
 // Package oracle models what honest brokers do with a request over its life: filing, approving, denying, withdrawing,
 // revoking, expiring and dropping it, who may see it, and the kind of each refusal. It also models the review of a
-// break-glass session. The random walks of broker/fsm and the chaos tests of cluster/clustertest compare the brokers
+// break-glass session. The random walks of broker/rules/fsm and the chaos tests of cluster/clustertest compare the brokers
 // with it, step by step. It is written independently of the state machine, and no program links it.
 //
 // It is not the model of the policy. That is broker/brokertest/model, which is the place for new settings. This package

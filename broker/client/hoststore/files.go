@@ -17,7 +17,7 @@ import (
 	"github.com/rogpeppe/go-internal/lockedfile"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // The store has two identical copies, File and copyFile. They are written one after the other, so one copy is always

@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // For each saved host, the store also holds index entries for fast lookups. These are the prefixes of their keys.

@@ -13,8 +13,8 @@ import (
 	"unicode"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // legacyFile is the file in which releases up to 0.4.0 saved hosts. Each host is a line of the form "NAME,ADDRESS,…

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 )
 
 // lines holds the keys and values of one layer of the store, such as the base file or the later changes. Newer layers

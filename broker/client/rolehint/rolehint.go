@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // ForAccount helps a user who typed an account name, such as postgres, where a role was expected. It returns an error

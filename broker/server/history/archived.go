@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // First returns the index of the first event that is not archived.

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // Limits on how many grants Earlier returns, and on how much it reads to find them.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"os"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 )
 

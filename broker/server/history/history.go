@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // Log is this broker's committed events.

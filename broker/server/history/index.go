@@ -3,12 +3,12 @@ package history
 import (
 	"cmp"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 // index finds the events that are relevant to an auditor's query. It may return too many, because the auditor's client

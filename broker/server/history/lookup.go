@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // EventsFor returns one page of the indexes of the events that may match an auditor's query. It includes the events

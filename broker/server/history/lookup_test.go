@@ -10,8 +10,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // twoGrants returns a log with a grant on db1, events 1 to 4, and one on web1.

@@ -2,10 +2,10 @@ package history
 
 import (
 	"pim-ssh/broker"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // Limits on how much PastRequests returns, and on how much it reads.

@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // This file handles the case that the next events for the history to read have already been archived and deleted. That

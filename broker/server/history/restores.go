@@ -1,6 +1,6 @@
 package history
 
-import "pim-ssh/broker/event"
+import "pim-ssh/broker/rules/event"
 
 // addOldRestores searches one more batch of events for restores from backup, and adds them to the index. The caller
 // holds h.mu.

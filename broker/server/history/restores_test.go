@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 )
 
 func TestRestoresAreAddedToAnIndexThatLacksThem(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

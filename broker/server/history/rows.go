@@ -7,12 +7,12 @@ import (
 	"sort"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // Position is a place among events and alerts. The zero value is before the first event.

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // Cluster is what Runner needs of the cluster.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 type withDiskSpace struct{ Cluster }

@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

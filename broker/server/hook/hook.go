@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

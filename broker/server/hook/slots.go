@@ -2,8 +2,8 @@ package hook
 
 import (
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/lib/inflight"
+	"pim-ssh/broker/rules/fsm"
 )
 
 // Limits on concurrent hook calls: in total, per user and per URL. They stop one user or one hanging hook from taking

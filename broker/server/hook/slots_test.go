@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
 )
 
 func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {

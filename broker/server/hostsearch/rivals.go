@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

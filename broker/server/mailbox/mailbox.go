@@ -1,7 +1,7 @@
 // Package mailbox stores the mailboxes through which a new host or user receives an invitation and replies to it.
 //
 // A mailbox is one small file on one broker, and is neither replicated nor backed up. Its messages are encrypted and
-// authenticated with keys derived from the join code, which is not sent to the broker (see broker/invite). The broker
+// authenticated with keys derived from the join code, which is not sent to the broker (see broker/protocol/invite). The broker
 // sees who created it and when it expires, but can neither read nor forge a message. If a mailbox is lost, someone just
 // creates a new join code.
 package mailbox
@@ -15,8 +15,8 @@ import (
 	"sync"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

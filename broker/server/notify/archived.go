@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/server/history"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // bulk sends to the bulk API of Elasticsearch or OpenSearch. It creates each document with a fixed ID, so a row that is

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

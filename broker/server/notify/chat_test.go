@@ -18,9 +18,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 const (

@@ -3,11 +3,11 @@ package notify
 import (
 	"slices"
 
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // circumstances holds the details that a notification shows in addition to its event's summary.

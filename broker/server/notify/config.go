@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // Endpoint holds the URL, credentials and TLS settings of a destination.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 const longestCriticalPause = time.Minute

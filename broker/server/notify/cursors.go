@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 )

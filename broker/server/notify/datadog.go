@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 // datadog sends to version 2 of Datadog's log intake.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/event"
 )
 
 func TestOpenAlertsLeavesOutOnlyRoutineAlerts(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/summary"
 )
 
 const (

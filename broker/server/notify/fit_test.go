@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 func TestSyslogRowsFitAndKeepEveryHost(t *testing.T) {

@@ -3,9 +3,9 @@ package notify
 import (
 	"testing"
 
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/summary"
 )
 
 func TestADrillAlertThatAnEarlierReleaseSavedIsStillADrill(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // httpSender makes the HTTP requests for one destination, whether that is a chat, a webhook or a SIEM. Its errors

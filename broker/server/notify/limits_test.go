@@ -10,8 +10,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // What does not fit into the queue waits in the log, and comes when there is room.

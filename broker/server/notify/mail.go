@@ -10,8 +10,8 @@ import (
 	"net/url"
 	"strings"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // shortestMailLine limits how far a mail is shortened. If the server says that a mail is too large, we retry with ever

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/summary"
 )
 
 // smtpScript is a scripted SMTP server (RFC 5321). It maps each command to its reply; the key "" is the greeting, and

@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // Line lengths for mail, following RFC 5322: the width at which headers are wrapped, and the hard limit for any line.

@@ -6,8 +6,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 func TestChatMentionsApproversAndThenTheRequester(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"regexp"
 	"strings"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // note is the text of a notification, independent of any service. Each sender escapes and truncates it as needed.

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // routingKey matches a PagerDuty service key, or an event orchestration key, which begins with R.

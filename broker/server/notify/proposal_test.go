@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 func TestAProposedRevisionIsSent(t *testing.T) {

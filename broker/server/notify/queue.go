@@ -9,15 +9,15 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // testQueue is a queue that a test steps through, with an HTTP receiver.

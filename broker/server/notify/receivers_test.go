@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 // This file has mocks of the receivers, each written from the sources that its comment names.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // refusal is an error response from an HTTP receiver. Its text contains no secrets.

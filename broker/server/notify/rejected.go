@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 // kindRejected is the kind of the placeholder row that a SIEM gets instead of a row that it rejected.

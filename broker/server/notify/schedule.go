@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // schedule holds a destination's digest interval and quiet hours. With the zero value, messages are sent immediately.

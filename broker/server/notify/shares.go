@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 // maxWaitingOfOne limits the queued messages about one user or host, per destination. Further messages are dropped, so

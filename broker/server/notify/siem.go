@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // SIEMExport is a SIEM export: one entry of "feed" in broker.yaml. It gets every event and alert, and retries indefinitely.

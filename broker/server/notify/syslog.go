@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 const digestLines = 10 // maximum number of notifications in one digest

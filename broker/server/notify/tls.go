@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
 )
 
 func (e Endpoint) tls(dir credentials) (*tls.Config, error) {

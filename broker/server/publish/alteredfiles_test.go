@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/brokertest/soak"
+	"pim-ssh/broker/protocol/logtree"
 )
 
 // TestAlteredFilesAreNotServed alters one byte at a time under a running record. A reader gets the signed content or an
@@ -47,7 +47,7 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 					refused++
 				}
 			}
-			if altered == audit.PathCheckpoint {
+			if altered == logtree.PathCheckpoint {
 				return // the one in memory is handed out, and the next one written over it
 			}
 			must(t, publisher.Once())

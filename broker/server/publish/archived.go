@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 )
 
@@ -104,7 +104,7 @@ func (r *Publisher) skipArchived() error {
 // withOldTiles returns a source of audit log files that also covers the hashes ("tiles") of archived events. It reads
 // those tiles from disk, and verifies them against the root hash in head. If ask is true, it replaces a missing or
 // altered tile with another broker's copy. All other files come from the source "newer".
-func (r *Publisher) withOldTiles(head statement.LogHead, newer audit.Source, ask bool) (source audit.Source) {
+func (r *Publisher) withOldTiles(head statement.LogHead, newer logtree.Source, ask bool) (source logtree.Source) {
 	first := r.Events.First()
 	return func(name string) ([]byte, error) {
 		if !tiles.IsBefore(first, name) {

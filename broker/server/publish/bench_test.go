@@ -7,8 +7,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 )
 
 // BenchmarkLoadRecord compares the time to load a record of 100,000 entries with that of 10,000: old entries should

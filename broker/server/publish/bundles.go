@@ -8,9 +8,9 @@ import (
 	"sort"
 	"syscall"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/logtree"
 )
 
 // Bundles gives access to the event log's bundles, which are compressed groups of consecutive events. A bundle is
@@ -39,7 +39,7 @@ func (r *Publisher) sealedBundles() (first, end uint64) {
 // It normally reads only the new events. The first call also rereads the earlier events of the last, unfinished bundle,
 // to check that the published files match them.
 func (r *Publisher) growCompressed(size uint64) error {
-	n := r.head.Size / audit.Width
+	n := r.head.Size / logtree.Width
 	first := r.head.Size
 	if !r.compared {
 		first = tiles.First(first)
@@ -56,7 +56,7 @@ func (r *Publisher) growCompressed(size uint64) error {
 	if err := errors.Join(r.writeAll(files), r.linkSealed(n)); err != nil {
 		return err
 	}
-	if err := r.writeBundle(n, head.Size-n*audit.Width); err != nil {
+	if err := r.writeBundle(n, head.Size-n*logtree.Width); err != nil {
 		return err
 	}
 
@@ -72,7 +72,7 @@ func (r *Publisher) writeBundle(n, width uint64) error {
 	switch {
 	case err != nil:
 	case sealed != "":
-		width = audit.Width
+		width = logtree.Width
 		err = link(sealed, r.bundlePath(n, width)+tiles.GzipSuffix)
 	default:
 		err = r.write(tiles.BundlePath(n, width)+tiles.GzipSuffix, data)
@@ -99,7 +99,7 @@ func (r *Publisher) linkSealed(end uint64) error {
 		r.linked = first + uint64(sort.Search(int(end-first), func(i int) bool { return !r.isLinked(first + uint64(i)) }))
 	}
 	for n := max(r.linked, first); n < end; n++ {
-		if err := r.writeBundle(n, audit.Width); err != nil {
+		if err := r.writeBundle(n, logtree.Width); err != nil {
 			return err
 		}
 		r.linked = n + 1
@@ -110,8 +110,8 @@ func (r *Publisher) linkSealed(end uint64) error {
 // isLinked reports whether the published file for bundle n is already a hard link to the event log's file, or a copy on
 // another file system. The bundle's uncompressed file must also be gone.
 func (r *Publisher) isLinked(n uint64) bool {
-	_, sealed, _ := r.Bundles.Bundle(n, audit.Width)
-	path := r.bundlePath(n, audit.Width)
+	_, sealed, _ := r.Bundles.Bundle(n, logtree.Width)
+	path := r.bundlePath(n, logtree.Width)
 	var theirs, ours, plain syscall.Stat_t
 	if syscall.Stat(sealed, &theirs) != nil || syscall.Stat(path+tiles.GzipSuffix, &ours) != nil ||
 		syscall.Stat(path, &plain) == nil {

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/cluster/storage"
 )
 
@@ -53,7 +53,7 @@ func (l sealingLog) publisher(d *brokertest.Deployment, dir string) *Publisher {
 func (l sealingLog) wantBundles(t *testing.T, publisher *Publisher, want ...string) {
 	t.Helper()
 	must(t, publisher.Once())
-	for _, source := range []audit.Source{publisher.Read, tiles.FromFS(os.DirFS(publisher.Dir))} {
+	for _, source := range []logtree.Source{publisher.Read, tiles.FromFS(os.DirFS(publisher.Dir))} {
 		_, err := tiles.ReadAfter(tiles.Edge{}, source, publisher.newest.Load().LogHead, func(uint64, []byte) {})
 		must(t, err)
 	}

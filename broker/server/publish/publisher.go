@@ -20,12 +20,12 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 
@@ -72,7 +72,7 @@ type Publisher struct {
 	compared bool   // growCompressed has made its one-time check of the published files against the events
 	linked   uint64 // number of the next bundle of events for linkSealed to hard-link; 0 if not yet known
 	removed  uint64 // the bundles before this event index have been removed
-	newest   atomic.Pointer[audit.Signed]
+	newest   atomic.Pointer[logtree.Signed]
 	// partialTiles caches the partial tiles verified since the last checkpoint, because every host requests the same
 	// ones.
 	partialTiles sync.Map
@@ -126,7 +126,7 @@ func (r *Publisher) Once() error {
 		return err
 	}
 
-	var checkpoint audit.Checkpoint
+	var checkpoint logtree.Checkpoint
 	var digest func() statement.Hash
 	err := r.Events.ReadStale(func(state *fsm.State) {
 		checkpoint.Size = state.Index()
@@ -149,12 +149,12 @@ func (r *Publisher) Once() error {
 	}
 
 	if newest := r.newest.Load(); newest != nil && newest.Size >= checkpoint.Size {
-		return errors.Join(r.restore(newest.LogHead), r.linkSealed(r.head.Size/audit.Width))
+		return errors.Join(r.restore(newest.LogHead), r.linkSealed(r.head.Size/logtree.Width))
 	}
 	if err := r.grow(checkpoint.Size); err != nil {
 		return err
 	}
-	return errors.Join(r.sign(checkpoint), r.linkSealed(r.head.Size/audit.Width))
+	return errors.Join(r.sign(checkpoint), r.linkSealed(r.head.Size/logtree.Width))
 }
 
 // grow extends the published files to the given number of events. If existing files are damaged, it rewrites all of
@@ -181,7 +181,7 @@ func (r *Publisher) restore(signed statement.LogHead) error {
 	last, _, err := r.Events.Events(signed.Size-1, 1)
 	if err == nil && len(last) == 0 {
 		err = fmt.Errorf("this broker signed a checkpoint of %d events, but its event database has fewer: %w", signed.Size,
-			audit.ErrShrunk)
+			logtree.ErrShrunk)
 	}
 	if err != nil || r.head == signed {
 		return err
@@ -189,7 +189,7 @@ func (r *Publisher) restore(signed statement.LogHead) error {
 	if err := r.grow(signed.Size); err != nil {
 		return err
 	}
-	return audit.Extends(r.files(), signed, r.head)
+	return logtree.Extends(r.files(), signed, r.head)
 }
 
 // load reads the checkpoint from the previous run, and verifies the files at the end of the log. Other files are
@@ -206,10 +206,10 @@ func (r *Publisher) load(deployment statement.Hash) error {
 		return err
 	}
 
-	text, err := os.ReadFile(filepath.Join(r.Dir, audit.PathCheckpoint))
+	text, err := os.ReadFile(filepath.Join(r.Dir, logtree.PathCheckpoint))
 	if err == nil {
-		var signed audit.Signed
-		if signed, err = audit.Open(text, deployment, map[statement.BrokerName]statement.Key{"": key}); err == nil {
+		var signed logtree.Signed
+		if signed, err = logtree.Open(text, deployment, map[statement.BrokerName]statement.Key{"": key}); err == nil {
 			r.newest.Store(&signed)
 			r.head = signed.LogHead
 		}
@@ -251,7 +251,7 @@ func (r *Publisher) growTo(size uint64) error {
 	}
 	for begun := r.head; r.head.Size < size; {
 		before := r.head
-		if err := r.growBundle(min(size, tiles.First(before.Size)+audit.Width)); err != nil {
+		if err := r.growBundle(min(size, tiles.First(before.Size)+logtree.Width)); err != nil {
 			return err
 		}
 		if r.head == before {
@@ -298,25 +298,25 @@ func (r *Publisher) writeAll(files []tiles.File) error {
 }
 
 // sign signs a checkpoint over the files, unless it contradicts an earlier one.
-func (r *Publisher) sign(checkpoint audit.Checkpoint) error {
+func (r *Publisher) sign(checkpoint logtree.Checkpoint) error {
 	before := statement.LogHead{}
 	if newest := r.newest.Load(); newest != nil {
 		before = newest.LogHead
 	}
-	if err := audit.Extends(r.withOldTiles(r.head, r.files(), true), before, r.head); err != nil {
+	if err := logtree.Extends(r.withOldTiles(r.head, r.files(), true), before, r.head); err != nil {
 		return fmt.Errorf("refusing to sign a checkpoint that contradicts an earlier one: %w", err)
 	}
 
 	checkpoint.LogHead = r.head
-	text, err := audit.Sign(checkpoint, r.Key)
+	text, err := logtree.Sign(checkpoint, r.Key)
 	if err != nil {
 		return err
 	}
-	if err := r.write(audit.PathCheckpoint, text); err != nil {
+	if err := r.write(logtree.PathCheckpoint, text); err != nil {
 		return err
 	}
 
-	r.newest.Store(&audit.Signed{Checkpoint: checkpoint, Text: text})
+	r.newest.Store(&logtree.Signed{Checkpoint: checkpoint, Text: text})
 	r.partialTiles.Clear()
 	return errors.Join(r.signForWitnesses(checkpoint), r.removePartials(before))
 }
@@ -324,17 +324,17 @@ func (r *Publisher) sign(checkpoint audit.Checkpoint) error {
 // signForWitnesses publishes an extra checkpoint for external witnesses, once the brokers have been restored from a
 // backup. A restore can drop the end of the audit log, which a witness would take for a fork. The extra checkpoint
 // therefore has a new origin (log name), so that witnesses treat it as a new log.
-func (r *Publisher) signForWitnesses(checkpoint audit.Checkpoint) error {
+func (r *Publisher) signForWitnesses(checkpoint logtree.Checkpoint) error {
 	if r.epoch == 0 {
 		return nil
 	}
-	text, err := audit.SignForWitnesses(checkpoint, r.epoch, r.Key)
+	text, err := logtree.SignForWitnesses(checkpoint, r.epoch, r.Key)
 	if err != nil {
 		return err
 	}
 
-	dir := audit.EpochDir(r.epoch)
-	if err := r.write(dir+"/"+audit.PathCheckpoint, text); err != nil {
+	dir := logtree.EpochDir(r.epoch)
+	if err := r.write(dir+"/"+logtree.PathCheckpoint, text); err != nil {
 		return err
 	}
 	if err := os.Symlink("../"+tileDir, filepath.Join(r.Dir, dir, tileDir)); !errors.Is(err, fs.ErrExist) {
@@ -344,7 +344,7 @@ func (r *Publisher) signForWitnesses(checkpoint audit.Checkpoint) error {
 }
 
 // files returns a source that reads the published files without verifying them.
-func (r *Publisher) files() audit.Source { return tiles.FromFS(os.DirFS(r.Dir)) }
+func (r *Publisher) files() logtree.Source { return tiles.FromFS(os.DirFS(r.Dir)) }
 
 // Read returns a published file: the newest checkpoint, or a tile that it covers. It never returns an altered file.
 func (r *Publisher) Read(path string) ([]byte, error) { return r.read(path, true) }
@@ -357,7 +357,7 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 	switch {
 	case newest == nil:
 		return nil, fmt.Errorf("the audit log has not been published yet: %w", fs.ErrNotExist)
-	case path == audit.PathCheckpoint:
+	case path == logtree.PathCheckpoint:
 		return newest.Text, nil
 	}
 

@@ -12,23 +12,23 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/brokertest/soak"
+	"pim-ssh/broker/protocol/logtree"
 )
 
 // verifyLog verifies an audit log as an auditor does.
-func verifyLog(t *testing.T, d *brokertest.Deployment, source audit.Source, others ...audit.Signed) (audit.Signed,
+func verifyLog(t *testing.T, d *brokertest.Deployment, source logtree.Source, others ...logtree.Signed) (logtree.Signed,
 	error) {
 	t.Helper()
-	text, err := source(audit.PathCheckpoint)
+	text, err := source(logtree.PathCheckpoint)
 	if err != nil {
 		t.Fatal(err)
 	}
-	signed, err := audit.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
+	signed, err := logtree.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
 		return &Publisher{Dir: dir, Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	}
 	publisher := open()
-	seen := []audit.Signed{}
+	seen := []logtree.Signed{}
 	damage := map[int]func(){
 		2: func() { publisher = open() },
 		3: func() { must(t, os.RemoveAll(filepath.Join(dir, "tile"))) },
@@ -122,22 +122,22 @@ func TestBrokerSignsNoContradictingLog(t *testing.T) {
 	publisher := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: honest,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	must(t, publisher.Once())
-	before, err := publisher.Read(audit.PathCheckpoint)
+	before, err := publisher.Read(logtree.PathCheckpoint)
 	must(t, err)
 	publisher.Events = other
-	if err := publisher.Once(); !errors.Is(err, audit.ErrForked) {
+	if err := publisher.Once(); !errors.Is(err, logtree.ErrForked) {
 		t.Errorf("another log: %v", err)
 	}
 	again := &Publisher{Dir: publisher.Dir, Key: d.LogKey, Events: other, Log: publisher.Log}
-	if err := again.Once(); !errors.Is(err, audit.ErrForked) {
+	if err := again.Once(); !errors.Is(err, logtree.ErrForked) {
 		t.Errorf("another log, after a restart: %v", err)
 	}
 	short := logtest.NewLive(t, d)
 	back := &Publisher{Dir: publisher.Dir, Key: d.LogKey, Events: short, Log: publisher.Log}
-	if err := back.Once(); !errors.Is(err, audit.ErrShrunk) {
+	if err := back.Once(); !errors.Is(err, logtree.ErrShrunk) {
 		t.Errorf("an older log, put back: %v", err)
 	}
-	after, err := again.Read(audit.PathCheckpoint)
+	after, err := again.Read(logtree.PathCheckpoint)
 	if err != nil || string(after) != string(before) {
 		t.Errorf("it signed %q after %q: %v", after, before, err)
 	}
@@ -158,15 +158,15 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 	}
 	for i := range flips {
 		name := flipByte(t, publisher.Dir, i, func(name string) {
-			text, err := os.ReadFile(filepath.Join(publisher.Dir, audit.PathCheckpoint))
+			text, err := os.ReadFile(filepath.Join(publisher.Dir, logtree.PathCheckpoint))
 			must(t, err)
 			source := tiles.FromFS(os.DirFS(publisher.Dir))
-			signed, err := audit.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
+			signed, err := logtree.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
 			if err == nil {
 				_, err = tiles.ReadAfter(tiles.Edge{}, source, signed.LogHead, func(uint64, []byte) {})
 			}
 			var wrong *tiles.Fault
-			if err == nil || errors.As(err, &wrong) != (name != audit.PathCheckpoint) || (wrong != nil &&
+			if err == nil || errors.As(err, &wrong) != (name != logtree.PathCheckpoint) || (wrong != nil &&
 				wrong.Where != name) {
 				t.Errorf("flip %d in %s: %v", i, name, err)
 			}

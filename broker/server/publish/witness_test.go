@@ -11,12 +11,12 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/mod/sumdb/note"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 )
 
 func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
@@ -40,7 +40,7 @@ func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	for range 2 {
 		log.AddRefusals(d, 1)
 		must(t, publisher.Once())
-		text, err := source(audit.PathCheckpoint)
+		text, err := source(logtree.PathCheckpoint)
 		must(t, err)
 		opened, err := note.Open(text, note.VerifierList(verifier))
 		must(t, err)

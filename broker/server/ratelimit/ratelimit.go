@@ -15,7 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/addrlimit"
+	"pim-ssh/broker/lib/addrlimit"
 	"pim-ssh/broker/statement"
 )
 

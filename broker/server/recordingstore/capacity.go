@@ -12,7 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/statement"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 )
 

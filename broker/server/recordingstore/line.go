@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

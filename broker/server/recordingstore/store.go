@@ -16,8 +16,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

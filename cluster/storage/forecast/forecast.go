@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/statement"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/cmd/internal/program"
 )
 

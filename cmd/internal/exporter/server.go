@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/cmd/internal/program"
 
 	"github.com/prometheus/client_golang/prometheus"

@@ -21,19 +21,19 @@ var folders = []string{"broker", "cluster", "cmd", "pam", "packaging/monitoring"
 
 // frozen lists files that are not searched for suggested commands, because we can no longer change their messages.
 // Either released brokers write those exact messages to the audit log, or users' policy tests expect them.
-var frozen = []string{"broker/fsm/rules4.go", "broker/policy/simulate/formertexts.go"}
+var frozen = []string{"broker/rules/fsm/rules4.go", "cmd/pim-ssh/simulate/formertexts.go"}
 
 // notHints lists, by file, strings that look like suggested commands but are not, and so are not checked.
 var notHints = map[string][]string{
 	// These are only fragments of a suggested command, or command names mentioned in a sentence.
-	"broker/invite/line.go":                  {"init", "host add", "user add", "join"},
+	"broker/protocol/invite/line.go":         {"init", "host add", "user add", "join"},
 	"cmd/pim-ssh/alertview/alerts.go":        {"show", "audit show"},
 	"cmd/pim-ssh/blocklist/saved.go":         {"block"},
 	"cmd/pim-ssh/commands/requests/renew.go": {"access renew"},
 	"cmd/pim-ssh/requestflow/end.go":         {"request"},
 	// These only look like commands. They are seeds for deriving keys, or comments in generated files.
-	"broker/policy/simulate/keys.go":            {"policy test"},
-	"broker/policy/simulate/provider.go":        {"policy test"},
+	"cmd/pim-ssh/simulate/keys.go":              {"policy test"},
+	"cmd/pim-ssh/simulate/provider.go":          {"policy test"},
 	"cmd/pim-ssh/commands/firstrun/policy.yaml": {"access policy"},
 	"cmd/pim-ssh/commands/policy/policy.go":     {"access policy"},
 	"cmd/pim-ssh/openssh/included.go":           {"setup"},

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // CommandLine describes the commands of a daemon. It adds the commands help and version, and the flags --help, -h and

@@ -5,11 +5,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server"
-	"pim-ssh/broker/summary"
 )
 
 // Events counts events and alerts. Every broker counts all of the cluster's events, so queries should take the maximum

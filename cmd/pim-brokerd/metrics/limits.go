@@ -3,8 +3,8 @@ package metrics
 import (
 	"maps"
 
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/cmd/internal/exporter"
 )

@@ -9,10 +9,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/server/notify"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

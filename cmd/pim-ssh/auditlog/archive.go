@@ -9,13 +9,13 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/auditor/archive"
+	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -212,7 +212,7 @@ func (r *ArchiveRun) AddHint(err error) error {
 		return err
 	case errors.Is(err, archive.ErrForeign):
 		return broker.Refusef(broker.Conflict, "give each deployment its own directory or prefix", "the archive %s: %v", at, err)
-	case errors.Is(err, audit.ErrForked) || errors.Is(err, archive.ErrTaken):
+	case errors.Is(err, logtree.ErrForked) || errors.Is(err, archive.ErrTaken):
 		return broker.Refusef(broker.Conflict, r.newPlaceHint(), "the archive %s contains a different audit log from "+
 			"the brokers': %v", at, err)
 	case errors.As(err, new(archive.Damage)):
@@ -248,7 +248,7 @@ func (r *ArchiveRun) print(drop bool) error {
 		if newest.Size > 0 {
 			none = "no more events are old enough to archive"
 		}
-		r.Term.Info("%s: a period requires at least %d events from before %s", none, audit.Width, r.Instant(r.latest+1))
+		r.Term.Info("%s: a period requires at least %d events from before %s", none, logtree.Width, r.Instant(r.latest+1))
 	}
 
 	r.Term.Result("%s: %d events in %s", r.result.Archive, newest.Size, text.Count(newest.Number, "period"))

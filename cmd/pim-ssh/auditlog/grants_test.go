@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 )
 
 func TestSeveralCommandsDoNotReadAsOne(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

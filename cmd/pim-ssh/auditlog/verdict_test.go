@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -4,9 +4,9 @@ import (
 	"maps"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

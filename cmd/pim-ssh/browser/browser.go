@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // adminWindows holds the expiry times of the user's temporary operator and auditor rights, as the brokers last reported

@@ -9,9 +9,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/cmd/pim-ssh/keys"
 	"pim-ssh/cmd/pim-ssh/term"
 )

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/backoff"
 )
 
 // WriteFile replaces a file atomically, creating its directory if necessary.

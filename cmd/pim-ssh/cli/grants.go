@@ -6,9 +6,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // UnverifiedGrants returns the active and scheduled grants that the brokers show to the user. Their signatures are not

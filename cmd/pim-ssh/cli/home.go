@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // CheckOwnHome refuses to work as root in another user's home, as after sudo -E. That user could no longer read the

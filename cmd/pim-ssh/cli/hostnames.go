@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 )
 

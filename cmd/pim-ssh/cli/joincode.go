@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/protocol/invite"
 )
 
 // maxJoinCodeInput is the limit for standard input, in bytes.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 )
 
 var (

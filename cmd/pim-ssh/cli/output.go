@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/text"
 )
 
 // Format is how results are printed.

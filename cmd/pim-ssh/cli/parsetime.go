@@ -6,8 +6,8 @@ import (
 	"time"
 	"unicode"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 const durationHint = "write it like 1h, 90m, 1h30m or 2d"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 )
 

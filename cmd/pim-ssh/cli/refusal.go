@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/statement"
 )
 

@@ -3,8 +3,8 @@ package cli
 import (
 	"fmt"
 
-	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/client/hoststore"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/protocol/invite"
 )
 
 // SavedJoinCodes stores the join codes that `pim-ssh host add` has printed, by name. There is one store for hosts and one

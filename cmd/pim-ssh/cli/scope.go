@@ -3,8 +3,8 @@ package cli
 import (
 	"strings"
 
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // Scope returns where a request or grant applies: its hosts, or its labels if it names no hosts.

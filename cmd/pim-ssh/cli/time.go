@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 

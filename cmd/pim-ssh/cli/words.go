@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 // Unverified is the suffix for information that only the brokers report, and that the client cannot verify.

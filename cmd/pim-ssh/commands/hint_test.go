@@ -37,9 +37,9 @@ var namesOldSpelling = map[string][]string{
 	"cmd/pim-ssh/commands/policy/policy.go":   {"policy init"},
 	"cmd/pim-ssh/commands/mobile/command.go":  {"web mobile"},
 	// Brokers send these names because old clients know no others. cli.Hint replaces them.
-	"broker/refusal/codes.go":       {"return", "withdraw", "account join"},
-	"broker/server/authenticate.go": {"account join"},
-	"cmd/pim-ssh/cli/errors.go":     {"return", "withdraw", "account join"},
+	"broker/protocol/refusal/codes.go": {"return", "withdraw", "account join"},
+	"broker/server/authenticate.go":    {"account join"},
+	"cmd/pim-ssh/cli/errors.go":        {"return", "withdraw", "account join"},
 }
 
 func TestEveryHintIsACommandThatTheHelpTeaches(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -1,9 +1,9 @@
 package invitation
 
 import (
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 )
 
 // addBackupJob adds two things to the policy for the daily backup job: a role that makes the job an auditor without

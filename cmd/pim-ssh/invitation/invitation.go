@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"

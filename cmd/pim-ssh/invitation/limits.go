@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/term"
 )

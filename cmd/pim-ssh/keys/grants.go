@@ -17,9 +17,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hoststore"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs"
 )

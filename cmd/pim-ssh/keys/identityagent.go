@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/term"
 )

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"

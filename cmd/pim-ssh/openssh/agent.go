@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"
 )

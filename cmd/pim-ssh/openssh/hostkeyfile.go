@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

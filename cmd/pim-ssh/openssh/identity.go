@@ -14,10 +14,10 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/rolehint"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"
 )

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"
 )

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/lockedfile"
 
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"

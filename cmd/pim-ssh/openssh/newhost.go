@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/hostaddr"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

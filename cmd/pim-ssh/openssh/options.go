@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 var (

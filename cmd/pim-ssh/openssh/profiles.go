@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/protocol/hostaddr"
 )
 
 // hostEntry is what the user's own ssh_config and options say about a destination.

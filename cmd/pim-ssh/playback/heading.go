@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

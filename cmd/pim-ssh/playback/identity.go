@@ -10,8 +10,8 @@ import (
 	"filippo.io/age"
 	"filippo.io/age/armor"
 
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

@@ -3,10 +3,10 @@ package playback
 import (
 	"context"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/recording"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -6,9 +6,9 @@ import (
 
 	"filippo.io/age"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

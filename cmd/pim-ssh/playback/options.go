@@ -8,9 +8,9 @@ import (
 	"filippo.io/age"
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

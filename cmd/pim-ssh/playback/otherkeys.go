@@ -6,9 +6,9 @@ import (
 
 	"filippo.io/age"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/rules/summary"
 )
 
 // otherKeys summarises the faults that mean only that the user supplied the wrong decryption key.

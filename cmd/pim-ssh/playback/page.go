@@ -10,10 +10,10 @@ import (
 
 	"filippo.io/age"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // excerptOf returns the page for an excerpt of a recording. The recording has the given number of output events, one

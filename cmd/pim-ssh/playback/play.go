@@ -3,9 +3,9 @@ package playback
 import (
 	"context"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -17,8 +17,8 @@ import (
 	"filippo.io/age"
 	"filippo.io/age/armor"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/recording"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

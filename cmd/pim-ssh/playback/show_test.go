@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/accesscheck"
+	"pim-ssh/broker/auditor/accesscheck"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 func TestNotesDoNotCrowdOutAFault(t *testing.T) {

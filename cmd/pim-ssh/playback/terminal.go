@@ -9,9 +9,9 @@ import (
 
 	xterm "golang.org/x/term"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/playback/screen"
 	"pim-ssh/cmd/pim-ssh/term"

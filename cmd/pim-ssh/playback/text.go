@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -6,7 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/cmd/pim-ssh/playback/screen"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"pim-ssh/broker/audit/accesscheck"
-	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/auditor/verdict"
 )
 
 // The web page folds a long list of remarks away, but always shows the verdict's notes.

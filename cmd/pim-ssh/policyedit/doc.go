@@ -3,7 +3,7 @@
 //
 // The package shows the changes before the steward signs, except when pim-ssh policy sign runs without a prompt, as in
 // a script or with --yes. That command may then show them afterwards, or omit them if --json is set. The policy's rules
-// are in broker/policy, and broker/policy/policyfile reads the file.
+// are in broker/policy, and broker/policyfile reads the file.
 //
 // Read edit.go first, then propose.go and sign.go.
 package policyedit

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

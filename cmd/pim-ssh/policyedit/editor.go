@@ -12,10 +12,10 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

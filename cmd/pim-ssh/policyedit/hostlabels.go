@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policyfile/lint"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

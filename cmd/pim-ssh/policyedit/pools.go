@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/protocol/poolenrol"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

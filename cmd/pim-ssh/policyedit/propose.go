@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

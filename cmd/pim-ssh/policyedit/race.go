@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hostview"
 )

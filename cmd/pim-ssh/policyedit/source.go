@@ -8,12 +8,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

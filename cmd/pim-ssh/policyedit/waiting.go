@@ -2,7 +2,7 @@ package policyedit
 
 import (
 	"pim-ssh/broker"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

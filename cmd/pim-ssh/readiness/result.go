@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

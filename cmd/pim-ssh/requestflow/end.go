@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"

@@ -9,12 +9,12 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"

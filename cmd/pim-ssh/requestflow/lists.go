@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )

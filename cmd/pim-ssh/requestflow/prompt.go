@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/openssh"
 	"pim-ssh/cmd/pim-ssh/requestview"

@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hostview"

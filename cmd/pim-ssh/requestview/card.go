@@ -8,10 +8,10 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

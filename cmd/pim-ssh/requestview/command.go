@@ -3,7 +3,7 @@ package requestview
 import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policyfile/lint"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 

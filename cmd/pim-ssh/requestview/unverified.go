@@ -5,8 +5,8 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/text"
 )
 
 // UnverifiedJSON holds details of a request that only the brokers report. They cannot be verified, and no signed

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

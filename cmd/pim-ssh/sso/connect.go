@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/idtoken/claims"
-	"pim-ssh/broker/idtoken/tokencommand"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/lib/tokencommand"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/idtoken/claims"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/api/issuer"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

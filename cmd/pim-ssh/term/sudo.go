@@ -3,7 +3,7 @@ package term
 import (
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // sudoCommand matches "sudo" or "runs as", followed later by the start of a command's path.

@@ -6,7 +6,7 @@ import (
 
 	pretty "github.com/jedib0t/go-pretty/v6/text"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 const (

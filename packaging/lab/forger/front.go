@@ -21,10 +21,10 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/recording"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -43,7 +43,7 @@ type Front struct {
 
 	mu       sync.Mutex // guards the fields below
 	size     uint64
-	auditLog audit.Source
+	auditLog logtree.Source
 	chunks   map[statement.RecordingID][]recording.Piece
 	listed   []api.Recording
 }
@@ -94,9 +94,9 @@ func (f *Front) Show(t testing.TB, v View) {
 	dir := fstest.MapFS{}
 	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(dir), leaves)
 	must(t, err)
-	checkpoint, err := audit.Sign(audit.Checkpoint{Deployment: f.Deployment, LogHead: head}, f.LogKey)
+	checkpoint, err := logtree.Sign(logtree.Checkpoint{Deployment: f.Deployment, LogHead: head}, f.LogKey)
 	must(t, err)
-	for _, file := range append(files, tiles.File{Path: audit.PathCheckpoint, Data: checkpoint}) {
+	for _, file := range append(files, tiles.File{Path: logtree.PathCheckpoint, Data: checkpoint}) {
 		dir[file.Path] = &fstest.MapFile{Data: file.Data}
 	}
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/commands/audit"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/browser/browsertest"
 )

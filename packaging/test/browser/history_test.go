@@ -11,9 +11,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 )
 
 // Release 0.4.0 is the last that refuses an answer with an unknown field. Brokers leave such a field out by its tag.
@@ -43,7 +43,7 @@ func TestNewFieldsOfAnswersAreHiddenFromStrictReleases(t *testing.T) {
 func answerTypes(t *testing.T, source string) map[string]map[string]reflect.StructTag {
 	t.Helper()
 	types := map[string]map[string]reflect.StructTag{}
-	for _, dir := range []string{"broker", "broker/api", "broker/watch", "broker/alert", "broker/hoststate"} {
+	for _, dir := range []string{"broker", "broker/api", "broker/protocol/watch", "broker/rules/alert", "broker/protocol/hoststate"} {
 		paths, err := filepath.Glob(filepath.Join(source, dir, "*.go"))
 		if err != nil || len(paths) == 0 {
 			t.Fatalf("no Go files in %s: %v", dir, err)

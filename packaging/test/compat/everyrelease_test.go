@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 )
 
 // A deployment that began with 0.1.0 has events of every release in one audit log. Releases from 0.3.0 on can write

@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"testing"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/cluster/storage"
 )
 
@@ -176,7 +176,7 @@ func (m *migration) wantEvents() {
 		m.t.Fatalf("%d events were there before; now there are %d, or others", len(m.events), len(events))
 	}
 	for n := range uint64(migratedBundles) {
-		name := tiles.BundlePath(n, audit.Width)
+		name := tiles.BundlePath(n, logtree.Width)
 		data, err := tiles.FromFS(os.DirFS(m.file("record")))(name)
 		if err != nil || string(data) != read(m.t, filepath.Join(m.disk, "record", name)) {
 			m.t.Fatalf("%s is not what it was: %v", name, err)
@@ -192,7 +192,7 @@ func (m *migration) awaitMigration() {
 	must(m.t, err)
 	waitFor(m.t, "b3's disk is migrated", func() bool {
 		for n := range uint64(migratedBundles) {
-			name := tiles.BundlePath(n, audit.Width)
+			name := tiles.BundlePath(n, logtree.Width)
 			sealed, _ := os.Stat(m.file("events/" + filepath.Base(name) + tiles.GzipSuffix))
 			linked, _ := os.Stat(m.file("record/" + name + tiles.GzipSuffix))
 			if _, err := os.Stat(m.file("record/" + name)); err == nil || !os.SameFile(sealed, linked) {

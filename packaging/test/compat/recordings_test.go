@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 )
 
 // recordedRoles is the text that is appended to policy.yaml to add three roles whose sessions are recorded.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 )
 
 // This file creates the data that 0.7.0 introduced (rules 10), and uses it again after the upgrade.

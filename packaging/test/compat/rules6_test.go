@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/broker/api/issuer/issuertest"
 )
 
 // This file creates the data that 0.3.0 introduced (rules 6, policy version 5), and uses it again after the upgrade.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/feature"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/event"
 )
 
 // This file creates the data that 0.6.0 introduced (rules 9), and uses it again after the upgrade.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 )
 
 // raiseRules has an operator raise the rules to the newest version. It checks that this is refused while a broker is

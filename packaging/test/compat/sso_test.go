@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/broker/api/issuer/issuertest"
+	"pim-ssh/broker/rules/event"
 )
 
 // ssoRoleOnAPool is the text that is appended to policy.yaml to add an identity provider, a pool, and a role that gives

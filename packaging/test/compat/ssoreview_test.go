@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/broker/api/issuer/issuertest"
 )
 
 // reviewedSSORole is the text that is appended to policy.yaml to add an identity provider, and a role for SSO users whose

@@ -13,9 +13,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 )
@@ -84,7 +84,7 @@ func (l *usedDeployment) fillAuditLog(bundles int) {
 	}
 	for user, client := range clients {
 		c.working.Go(func() {
-			for range bundles*audit.Width/len(users) + 3 {
+			for range bundles*logtree.Width/len(users) + 3 {
 				ask := c.keys.SignRequest(user, "web-deploy", "web1", 60, c.keys.Keys[user], nil)
 				if _, err := client.Submit(l.t.Context(), ask); err == nil || broker.KindOf(err) == broker.Unavailable {
 					l.t.Errorf("%s is not refused: %v", user, err)

@@ -12,7 +12,7 @@ var hostOtherFiles = []string{"pam/module/*.[ch]", "pam/module/*.sh", "pam/expir
 // trusted code does not follow calls into it.
 var hostBoundaries = []claim{{
 	append(in("pam/uplink/link/", "call.go", "client.go", "conn.go", "failure.go", "invitation.go", "metrics.go"),
-		"pam/uplink/follow/", "broker/proxyurl/"),
+		"pam/follow/", "broker/lib/proxyurl/"),
 	"they carry what brokers send, and the first list verifies all of it",
 }, {
 	append(in("pam/agent/ledger/", "revocations.go", "removal.go", "restore.go", "blocks.go"),
@@ -42,7 +42,7 @@ var hostBoundaries = []claim{{
 	"they predict what enforce would refuse, and enforce runs its checks again",
 }, {
 	append(in("pam/agent/", "waits.go", "slowtools.go", "listener.go", "shares.go", "cgrouplock.go", "ledger/joining.go"),
-		"pam/clock/event.go", "broker/backoff/", "cmd/pim-hostd.awaitContact"),
+		"pam/clock/event.go", "broker/lib/backoff/", "cmd/pim-hostd.awaitContact"),
 	"they decide when a question is answered or a step is repeated; without an answer the module refuses",
 }, {
 	[]string{"pam/agent/terminate.go", "pam/expiry/terminate.go"},
@@ -57,7 +57,7 @@ var hostBoundaries = []claim{{
 	[]string{"pam/agent/refusals.go", "pam/agent/warning.go", "pam/agent/terminals/", "pam/agent/ledger/journal.go",
 		"pam/agent/daemonnotices.go", "pam/agent/endfacts.go", "pam/agent/endnotes/", "pam/agent/execwatch/",
 		"pam/agent/daemons/programs.go", "pam/storage/enrolerrors.go", "pam/clock/throttle.go", "cmd/internal/program/", "cmd/internal/about/",
-		"broker/invite.SSHCommand", "broker/refusal/reason.go", "broker/yamlfile/errors.go"},
+		"broker/protocol/invite.SSHCommand", "broker/protocol/refusal/reason.go", "broker/lib/yamlfile/errors.go"},
 	"they write messages and log lines",
 }, {
 	append(in("cmd/pim-hostd/", "queuedlog.go", "enforcereport.go", "exemptions.go", "doctorreport.go", "journal.go",
@@ -69,7 +69,7 @@ var hostBoundaries = []claim{{
 		"doctor.go", "effects.go")...),
 	"they report the host's sessions and status, and no decision reads their results",
 }, {
-	append(in("broker/statement", ".Mode", ".Observing", ".Enforcing"), "broker/hoststate/"),
+	append(in("broker/statement", ".Mode", ".Observing", ".Enforcing"), "broker/protocol/hoststate/"),
 	"they are the format of that status",
 }, {
 	append(in("cmd/pim-hostd/", "privileges.go", "sudolog.go", "refusedlogins.go", "metrics.go", "poweroff.go"),

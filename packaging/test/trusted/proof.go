@@ -3,10 +3,10 @@ package trusted
 // proofBoundaries lists the code in broker/ and certs/ that need not be trusted, because a bug in it cannot give
 // access. The search for trusted code does not follow calls into it.
 var proofBoundaries = []claim{{
-	[]string{"broker/refusal/codes.go", "broker/refusal.Reason.*", "broker/refusal.Kind.HTTPStatus",
-		"broker/policy/problem.go", "broker/statement.Restore.DespiteText", "broker/text/display.go",
-		"broker/text/duration.go", "broker/text/nearest.go", "broker/text/shell.go", "broker/yamlfile/locate.go",
-		"broker/yamlfile/pasted.go"},
+	[]string{"broker/protocol/refusal/codes.go", "broker/protocol/refusal.Reason.*", "broker/protocol/refusal.Kind.HTTPStatus",
+		"broker/policy/problem.go", "broker/statement.Restore.DespiteText", "broker/lib/text/display.go",
+		"broker/lib/text/duration.go", "broker/lib/text/nearest.go", "broker/lib/text/shell.go", "broker/lib/yamlfile/locate.go",
+		"broker/lib/yamlfile/pasted.go"},
 	"they word a message or a refusal, and do not decide whether there is one",
 }, {
 	[]string{"broker/statement.Sign", "broker/statement.KeyType.NewKey", "broker/statement.KeyOfPublic",
@@ -16,12 +16,12 @@ var proofBoundaries = []claim{{
 	[]string{"broker.Merge"},
 	"Prove verifies whatever it returns, and brokers can send any selection of statements anyway",
 }, {
-	[]string{"broker/blockedkey.go", "broker/statement.Block.*", "broker.CheckRemoval", "broker/hostverify/removal.go",
-		"broker/hostverify.ErrNotPinned", "broker/statement.Removal.*", "broker/policy.Chain.BackingOfSigner",
-		"broker/policy.LeftOut", "broker/audit/", "broker/statement.Restore.MayLackEvents"},
+	[]string{"broker/blockedkey.go", "broker/statement.Block.*", "broker.CheckRemoval", "broker/protocol/hostverify/removal.go",
+		"broker/protocol/hostverify.ErrNotPinned", "broker/statement.Removal.*", "broker/policy.Chain.BackingOfSigner",
+		"broker/policy.LeftOut", "broker/protocol/logtree/", "broker/statement.Restore.MayLackEvents"},
 	"key blocks, a host's removal and a contradictory audit log only stop grants that are validly signed",
 }, {
-	[]string{"broker/watch/"},
+	[]string{"broker/protocol/watch/"},
 	"a frame proves nothing: the ledger verifies what is in it",
 }, {
 	inPolicy("sortSudo", "sortFallback", "sortHours", "sortReview", "sortedEligibilities", "VersionOf"),
@@ -43,7 +43,7 @@ var proofBoundaries = []claim{{
 	"they check the form of fields that no grant depends on, or choose between two accepted key types",
 }, {
 	[]string{"broker/statement.Report.*", "broker/statement.LogRefused", "broker/statement.RecordingID.*",
-		"broker/hostprivileges/", "broker/recording/", "broker/client/hostaddr/"},
+		"broker/protocol/hostprivileges/", "broker/protocol/recording/", "broker/protocol/hostaddr/"},
 	"they are the formats of reports, recordings and addresses, on which no grant depends",
 }}
 

@@ -83,8 +83,8 @@ var limitsQuestion = question{
 var setupQuestion = question{
 	text: "is the host set up correctly?",
 	entries: []claim{{
-		[]string{"cmd/pim-hostd.enrol", "cmd/pim-hostd.joinHere", "cmd/pim-hostd.enrolInPool", "broker/invite.Read",
-			"broker/invite.Parse"},
+		[]string{"cmd/pim-hostd.enrol", "cmd/pim-hostd.joinHere", "cmd/pim-hostd.enrolInPool", "broker/protocol/invite.Read",
+			"broker/protocol/invite.Parse"},
 		"they choose the host's root of trust, name and labels. They assume that the token, the join code or the pool's " +
 			"policy file came from an operator or a steward",
 	}, {

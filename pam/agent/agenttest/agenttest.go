@@ -10,17 +10,17 @@ import (
 	"path/filepath"
 	"sync"
 
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
-	"pim-ssh/pam/uplink/follow"
 )
 
-// Reporter receives the events of the agent, and those of pam/uplink/follow, its connection to the brokers.
+// Reporter receives the events of the agent, and those of pam/follow, its connection to the brokers.
 type Reporter interface {
 	agent.Observer
 	follow.Reports

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"syscall"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"

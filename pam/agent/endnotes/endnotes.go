@@ -12,8 +12,8 @@ import (
 	"sync"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
 )

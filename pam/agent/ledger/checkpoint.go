@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
@@ -32,18 +32,18 @@ var (
 	errNoCheckpoint = errors.New("it sent no audit log checkpoint, although this host has received one before")
 )
 
-var checkpointErrors = []error{audit.ErrForked, audit.ErrShrunk, audit.ErrForged, errBehind, errNoCheckpoint}
+var checkpointErrors = []error{logtree.ErrForked, logtree.ErrShrunk, logtree.ErrForged, errBehind, errNoCheckpoint}
 
 // isContradiction reports whether an error from takeCheckpoint shows that the broker's audit log is forged or has lost
 // events. An honest broker never causes such an error.
 func isContradiction(err error) bool {
-	return audit.LacksEvents(err) || errors.Is(err, audit.ErrForged)
+	return logtree.LacksEvents(err) || errors.Is(err, logtree.ErrForged)
 }
 
 // takeCheckpoint checks the audit log checkpoint in a heartbeat against the checkpoint that this host saved. After an
 // error, the caller must ignore the heartbeat, as if the broker were unreachable. A heartbeat may omit the checkpoint
 // only if this host has never received one.
-func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
+func (r *Receiver) takeCheckpoint(text string, source logtree.Source) error {
 	l := r.ledger
 	s := l.Snapshot()
 	seen := r.verifiedCheckpoint(s.Chain)
@@ -54,7 +54,7 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 
 	shown, err := r.lastShown.open([]byte(text), s.Chain)
 	if err == nil && !r.restoreProved && s.Epoch.MustBeShown(s.Chain) {
-		err = audit.Extends(source, s.Epoch.RestoredHead(), shown.LogHead)
+		err = logtree.Extends(source, s.Epoch.RestoredHead(), shown.LogHead)
 		r.restoreProved = err == nil
 	}
 	if err == nil && seen != nil {
@@ -78,16 +78,16 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 
 // checkpointCache remembers one valid checkpoint, because every heartbeat repeats it until the audit log grows.
 type checkpointCache struct {
-	signed audit.Signed
+	signed logtree.Signed
 	policy statement.Hash // hash of the policy revision whose keys verified the checkpoint
 }
 
 // open verifies a checkpoint with the keys of the current policy, and caches the result.
-func (c *checkpointCache) open(text []byte, chain policy.Chain) (audit.Signed, error) {
+func (c *checkpointCache) open(text []byte, chain policy.Chain) (logtree.Signed, error) {
 	if len(text) > 0 && c.policy == chain.Ref().Hash && bytes.Equal(text, c.signed.Text) {
 		return c.signed, nil
 	}
-	signed, err := audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
+	signed, err := logtree.Open(text, chain.Deployment(), chain.Current().LogKeys())
 	if err == nil {
 		*c = checkpointCache{signed, chain.Ref().Hash}
 	}
@@ -95,7 +95,7 @@ func (c *checkpointCache) open(text []byte, chain policy.Chain) (audit.Signed, e
 }
 
 // checkContinues verifies that the broker's audit log (shown) extends the one that this host saw earlier (seen).
-func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source) error {
+func (r *Receiver) checkContinues(seen, shown logtree.Signed, source logtree.Source) error {
 	l := r.ledger
 	switch {
 	case shown.Size < seen.Size && shown.Broker != seen.Broker:
@@ -104,7 +104,7 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 		return nil
 	}
 
-	if err := audit.Extends(source, seen.LogHead, shown.LogHead); err != nil {
+	if err := logtree.Extends(source, seen.LogHead, shown.LogHead); err != nil {
 		return err
 	}
 	if shown.Size == seen.Size {
@@ -122,7 +122,7 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 //
 // Errors are ignored, because the first heartbeat gets the same check. Also, an error may just mean that the brokers
 // were restored from a backup, which the host learns only from the stream.
-func (r *Receiver) ProveNewAuditLog(source audit.Source) {
+func (r *Receiver) ProveNewAuditLog(source logtree.Source) {
 	l := r.ledger
 	chain := r.ledger.Chain()
 	seen := r.verifiedCheckpoint(chain)
@@ -130,13 +130,13 @@ func (r *Receiver) ProveNewAuditLog(source audit.Source) {
 		return
 	}
 
-	text, err := source(audit.PathCheckpoint)
+	text, err := source(logtree.PathCheckpoint)
 	if err != nil {
 		return
 	}
 
-	shown, err := audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
-	if err == nil && shown.Size > seen.Size && audit.Extends(source, seen.LogHead, shown.LogHead) == nil &&
+	shown, err := logtree.Open(text, chain.Deployment(), chain.Current().LogKeys())
+	if err == nil && shown.Size > seen.Size && logtree.Extends(source, seen.LogHead, shown.LogHead) == nil &&
 		l.saveCheckpoint(shown) == nil {
 		r.auditLogProvedAt = l.clock.Boot()
 	}
@@ -145,7 +145,7 @@ func (r *Receiver) ProveNewAuditLog(source audit.Source) {
 // logRefusedCheckpoint logs why a broker's checkpoint was refused. If no honest broker could have sent it, it also
 // reports that to the auditors and saves the checkpoint as evidence. The rate limits do not depend on the error's text.
 // Otherwise a broker could flood the log by sending many heartbeats, each with different numbers.
-func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
+func (r *Receiver) logRefusedCheckpoint(shown logtree.Signed, why error) {
 	l := r.ledger
 	if isContradiction(why) && !r.throttle.Recently("record\x00"+string(shown.Broker), time.Hour) {
 		r.reports.Put(statement.Report{What: statement.LogRefused, Service: "pim-hostd", At: l.clock.Now(),
@@ -173,7 +173,7 @@ func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 // verifiedCheckpoint returns the newest audit log checkpoint that this host has verified. If the policy no longer lists
 // the key that signed it, it drops the checkpoint and returns nil. Otherwise a false checkpoint from a compromised
 // broker, since removed, would make this host reject the honest brokers for ever.
-func (r *Receiver) verifiedCheckpoint(chain policy.Chain) *audit.Signed {
+func (r *Receiver) verifiedCheckpoint(chain policy.Chain) *logtree.Signed {
 	l := r.ledger
 	l.mu.RLock()
 	seen := l.checkpoint
@@ -190,14 +190,14 @@ func (r *Receiver) verifiedCheckpoint(chain policy.Chain) *audit.Signed {
 	return seen
 }
 
-func (l *Ledger) setCheckpoint(verified *audit.Signed) {
+func (l *Ledger) setCheckpoint(verified *logtree.Signed) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.checkpoint = verified
 }
 
 // saveCheckpoint stores a verified checkpoint as the newest, first on disk and then in memory.
-func (l *Ledger) saveCheckpoint(verified audit.Signed) error {
+func (l *Ledger) saveCheckpoint(verified logtree.Signed) error {
 	if err := l.agentDir.Put(verified.Text, storage.CheckpointFile); err != nil {
 		return fmt.Errorf("cannot save the checkpoint: %w", err)
 	}
@@ -207,14 +207,14 @@ func (l *Ledger) saveCheckpoint(verified audit.Signed) error {
 
 // loadCheckpoint reads the saved audit log checkpoint. If that does not verify, it moves the file aside and returns
 // nil. The host then starts afresh with the next checkpoint that a broker sends.
-func (l *Ledger) loadCheckpoint(chain policy.Chain) *audit.Signed {
+func (l *Ledger) loadCheckpoint(chain policy.Chain) *logtree.Signed {
 	text, err := l.agentDir.Read(storage.CheckpointFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	var seen audit.Signed
+	var seen logtree.Signed
 	if err == nil {
-		seen, err = audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
+		seen, err = logtree.Open(text, chain.Deployment(), chain.Current().LogKeys())
 	}
 	if err != nil {
 		l.agentDir.SetAside(err, storage.CheckpointFile)

@@ -13,12 +13,12 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -61,7 +61,7 @@ func TestBrokersRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 		}, hosttest.NewAuditLog(t, 40, hosttest.Unchanged), false, 300, nil},
 		"a shorter one of the same broker": {func() string {
 			return hosttest.NewAuditLog(t, 299, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
-		}, hosttest.NewAuditLog(t, 299, hosttest.Unchanged), false, 300, audit.ErrShrunk},
+		}, hosttest.NewAuditLog(t, 299, hosttest.Unchanged), false, 300, logtree.ErrShrunk},
 		"a shorter one of another broker": {func() string {
 			return hosttest.NewAuditLog(t, 299, hosttest.Unchanged).Signed(t, deployment, second)
 		},
@@ -69,19 +69,19 @@ func TestBrokersRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 		"another one of the same length": {func() string {
 			return hosttest.NewAuditLog(t, 300, 299).Signed(t, deployment, deployment.LogKey)
 		},
-			hosttest.NewAuditLog(t, 300, 299), false, 300, audit.ErrForked},
+			hosttest.NewAuditLog(t, 300, 299), false, 300, logtree.ErrForked},
 		"the same length of another broker": {func() string {
 			return hosttest.NewAuditLog(t, 300, 7).Signed(t, deployment, second)
 		},
-			hosttest.NewAuditLog(t, 300, 7), false, 300, audit.ErrForked},
+			hosttest.NewAuditLog(t, 300, 7), false, 300, logtree.ErrForked},
 		"a longer one with another past": {func() string {
 			return hosttest.NewAuditLog(t, 700, 12).Signed(t, deployment, deployment.LogKey)
 		},
-			hosttest.NewAuditLog(t, 700, 12), false, 300, audit.ErrForked},
+			hosttest.NewAuditLog(t, 700, 12), false, 300, logtree.ErrForked},
 		"a longer one with honest tiles": {func() string {
 			return hosttest.NewAuditLog(t, 700, 12).Signed(t, deployment, deployment.LogKey)
 		},
-			hosttest.NewAuditLog(t, 700, hosttest.Unchanged), false, 300, audit.ErrForged},
+			hosttest.NewAuditLog(t, 700, hosttest.Unchanged), false, 300, logtree.ErrForged},
 		"none any more": {func() string { return "" }, hosttest.AuditLog{}, false, 300, nil},
 		"one that nobody signed": {func() string {
 			return hosttest.NewAuditLog(t, 700, hosttest.Unchanged).Signed(t, deployment, brokertest.Key(t))
@@ -169,7 +169,7 @@ func TestProveAheadReportsNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.signer != nil {
-				c.shown.Files[audit.PathCheckpoint] = &fstest.MapFile{Data: []byte(c.shown.Signed(t, deployment,
+				c.shown.Files[logtree.PathCheckpoint] = &fstest.MapFile{Data: []byte(c.shown.Signed(t, deployment,
 					c.signer))}
 			}
 			before := m.Log.String()
@@ -205,7 +205,7 @@ func TestCheckpointSurvivesARestart(t *testing.T) {
 	if a.logHead() != r.Head {
 		t.Errorf("after a restart: %+v", a.logHead())
 	}
-	if err := a.takeCheckpoint(hosttest.NewAuditLog(t, 300, 5).Signed(t, d, d.LogKey), nil); !errors.Is(err, audit.ErrForked) {
+	if err := a.takeCheckpoint(hosttest.NewAuditLog(t, 300, 5).Signed(t, d, d.LogKey), nil); !errors.Is(err, logtree.ErrForked) {
 		t.Errorf("a fork after a restart: %v", err)
 	}
 	_ = a.Close()
@@ -241,7 +241,7 @@ func TestALongerRecordIsProvedOnceAMinute(t *testing.T) {
 		t.Errorf("kept %d", a.logHead().Size)
 	}
 	m.Clock.Pass(time.Minute)
-	if err := show(hosttest.NewAuditLog(t, 50, 15)); !errors.Is(err, audit.ErrForked) {
+	if err := show(hosttest.NewAuditLog(t, 50, 15)); !errors.Is(err, logtree.ErrForked) {
 		t.Errorf("a fork a minute later: %v", err)
 	}
 	if err := show(hosttest.NewAuditLog(t, 50, hosttest.Unchanged)); err != nil || a.logHead().Size != 50 {
@@ -259,7 +259,7 @@ func TestRemovedBrokersCheckpointIsForgotten(t *testing.T) {
 	if err := a.takeCheckpoint(forked.Signed(t, d, second), forked.Source()); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.takeCheckpoint(honest.Signed(t, d, d.LogKey), honest.Source()); !errors.Is(err, audit.ErrForked) {
+	if err := a.takeCheckpoint(honest.Signed(t, d, d.LogKey), honest.Source()); !errors.Is(err, logtree.ErrForked) {
 		t.Fatalf("the fork was not noticed: %v", err)
 	}
 	chain := hosttest.NextRevision(d, func(doc *policy.Document) { delete(doc.Brokers, "b2") })

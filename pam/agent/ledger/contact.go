@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
 )

@@ -9,8 +9,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 )
 

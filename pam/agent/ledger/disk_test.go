@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/watch"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/pam/hosttest"
 )
 

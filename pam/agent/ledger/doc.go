@@ -14,7 +14,7 @@
 // ended for good.
 //
 // The identity provider keys that the ledger uses and saves come only from the signed policy and from pim-keyfetch.
-// pam/uplink/follow passes in the brokers' messages through a Receiver, and pam/agent sets up the machine and ends
+// pam/follow passes in the brokers' messages through a Receiver, and pam/agent sets up the machine and ends
 // sessions according to the ledger.
 //
 // Read ledger.go first (the state and its locks), then maystart.go (the rule), stream.go (what each frame does),

@@ -5,7 +5,7 @@ import (
 	"encoding/json/v2"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/watch"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
 )

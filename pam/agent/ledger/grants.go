@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )

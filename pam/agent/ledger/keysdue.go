@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// pam/uplink/follow calls the methods in this file to decide when to fetch an identity provider's keys. At worst, a
+// pam/follow calls the methods in this file to decide when to fetch an identity provider's keys. At worst, a
 // wrong answer delays a fetch.
 
 // KeysAge returns how long ago an identity provider's cached keys were fetched. It measures that on both the wall clock

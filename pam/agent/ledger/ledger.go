@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/blocklist"
 	"pim-ssh/pam/clock"
@@ -43,7 +43,7 @@ type Config struct {
 
 // Ledger is everything that this host knows about grants. It is safe for concurrent use, and its methods return copies.
 //
-// It is changed by the Receiver, the agent (EndExpired, Maintain, Prune, Reload, SetAccount), pam/uplink/follow
+// It is changed by the Receiver, the agent (EndExpired, Maintain, Prune, Reload, SetAccount), pam/follow
 // (FetchKeys) and pam/doctor/health (SetFindings, SetSudoError).
 //
 // To hold both mutexes, lock l.saving before l.mu. The only callback from another package that runs with either of them
@@ -80,7 +80,7 @@ type Ledger struct {
 	host       broker.Host
 	chain      policy.Chain
 	epoch      storage.Epoch
-	checkpoint *audit.Signed // the newest audit log checkpoint that this host has verified, or nil
+	checkpoint *logtree.Signed // the newest audit log checkpoint that this host has verified, or nil
 	// A grant proof is never dropped while its grant has units in systemd or files in /run.
 	dossiers   map[broker.Stem]*heldDossier
 	tombstones map[statement.Hash]storage.Tombstone // keyed by request hash; includes requests whose grant proof never arrived

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest"
 )

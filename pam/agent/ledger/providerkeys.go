@@ -11,14 +11,14 @@ import (
 	"path/filepath"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 )
 
 // The ledger caches each identity provider's keys. They come only from pim-keyfetch, which fetches them from the URL in
-// the verified policy. pam/uplink/follow schedules the fetch and supplies the connection, so it can delay the keys but
+// the verified policy. pam/follow schedules the fetch and supplies the connection, so it can delay the keys but
 // not choose them.
 
 // KeysLife is how long an identity provider's cached keys are trusted for new grants. Brokers can prevent the host from

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 )
 

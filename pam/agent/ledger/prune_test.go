@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )

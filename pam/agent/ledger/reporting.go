@@ -35,7 +35,7 @@ func (l *Ledger) AccountOf(grant string) statement.Account {
 }
 
 // BrokerRules returns the brokers' rules version, a number that says which features the cluster has enabled (see
-// broker/feature). It returns 0 before the first contact.
+// broker/protocol/feature). It returns 0 before the first contact.
 func (l *Ledger) BrokerRules() int64 { return l.Snapshot().Rules }
 
 // HasDailyBudget reports whether the policy lets brokers refuse this host's routine reports when there are too many.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -220,25 +220,25 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 		from hosttest.AuditLog
 		want error
 	}{
-		"an older head, nobody says why": {nil, short, audit.ErrShrunk},
+		"an older head, nobody says why": {nil, short, logtree.ErrShrunk},
 		"an older head, and the restore says where its backup ends": {func(r *statement.Restore) {
 			r.Despite = statement.BackupEnd{Events: 200}.Despite("")
 		}, short, nil},
-		"an older head that has grown since":              {nil, long, audit.ErrForked},
+		"an older head that has grown since":              {nil, long, logtree.ErrForked},
 		"an older head, and dave says why":                {addReason, short, nil},
 		"an older head that has grown, and dave says why": {addReason, long, nil},
 		"a head that holds all that was seen":             {all, whole, nil},
-		"another record than the one dave signed":         {addReason, other, audit.ErrForked},
+		"another record than the one dave signed":         {addReason, other, logtree.ErrForked},
 		"fewer events than dave signed": {addReason, hosttest.NewAuditLog(t, 150, hosttest.Unchanged),
-			audit.ErrShrunk},
+			logtree.ErrShrunk},
 		"what was seen, but not what dave signed": {func(r *statement.Restore) {
 			r.Size = 310
 			r.Root = hosttest.NewAuditLog(t, 310, 305).Head.Root
-		}, whole, audit.ErrForked},
+		}, whole, logtree.ErrForked},
 		"a backup of the same length, in which one is another": {func(r *statement.Restore) {
 			r.Size = 300
 			r.Root = hosttest.NewAuditLog(t, 300, 5).Head.Root
-		}, hosttest.NewAuditLog(t, 330, 5), audit.ErrForked},
+		}, hosttest.NewAuditLog(t, 330, 5), logtree.ErrForked},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := hosttest.NewMachine(t, d)

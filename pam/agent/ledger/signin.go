@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/idtoken/claims"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"pim-ssh/broker/watch"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
 )

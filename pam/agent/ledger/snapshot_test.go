@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/watch"
+	"pim-ssh/broker/protocol/watch"
 )
 
 func TestASnapshotBringsBackNoRevokedGrantOnceTheHostIsConnected(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
 )
@@ -56,7 +56,7 @@ func (l *Ledger) NewReceiver(reports Reports, beforeRestore func(restore stateme
 // grants before its first heartbeat. Any grant that it does not send must have ended while this host was disconnected.
 type Stream struct {
 	receiver *Receiver
-	auditLog audit.Source // reads this broker's audit log
+	auditLog logtree.Source // reads this broker's audit log
 	beganAt  time.Duration
 
 	fromBeginning bool
@@ -68,7 +68,7 @@ type Stream struct {
 }
 
 // NewStream returns the Stream for a new connection to a broker. auditLog must read that broker's audit log.
-func (r *Receiver) NewStream(fromBeginning bool, auditLog audit.Source) *Stream {
+func (r *Receiver) NewStream(fromBeginning bool, auditLog logtree.Source) *Stream {
 	return &Stream{
 		receiver:      r,
 		auditLog:      auditLog,

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/storage"
@@ -98,7 +98,7 @@ const lagPatience = 12 * time.Second
 // lag behind or send no checkpoint. So it reports those cases only if the last accepted heartbeat is at least
 // lagPatience old.
 func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
-	next := "pim-ssh audit verify; pim-ssh cluster status; " + audit.HintSnapshot
+	next := "pim-ssh audit verify; pim-ssh cluster status; " + logtree.HintSnapshot
 	switch {
 	case !isContradiction(why) && l.clock.Boot()-s.Contact.Boot < lagPatience:
 		return

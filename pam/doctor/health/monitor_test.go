@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/agenttest"

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
 )

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"
 )

@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"

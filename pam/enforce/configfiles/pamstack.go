@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 )
 
 // The functions in this file edit PAM files that we do not own, without changing the meaning of the other lines. A jump

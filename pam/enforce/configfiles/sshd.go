@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 const (

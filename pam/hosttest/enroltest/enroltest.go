@@ -15,8 +15,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"pim-ssh/broker/brokertest/generate"
-	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
 // revision makes an action in which the stewards sign a new policy revision. The edit callback makes the change. It

@@ -9,10 +9,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/generate"
-	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent/ledger"
 )
 

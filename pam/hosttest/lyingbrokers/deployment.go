@@ -15,12 +15,12 @@ import (
 	"testing/fstest"
 	"time"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"
-	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -73,7 +73,7 @@ func newDeployment(r *rand.Rand, env *environment) *deployment {
 
 	d.Deployment = generate.New(r, func(doc *policy.Document) { d.shapePolicy(r, doc) })
 	d.enrol(env)
-	d.checkpoint = string(must(audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: auditLog().Head},
+	d.checkpoint = string(must(logtree.Sign(logtree.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: auditLog().Head},
 		generate.PlainKey("b1 log").Signer())))
 	return d
 }

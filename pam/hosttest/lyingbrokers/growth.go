@@ -5,8 +5,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
 // A grant proof can gain messages after the host has received it. Everything that the host derived from the earlier

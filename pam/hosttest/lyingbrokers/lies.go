@@ -6,8 +6,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
 func brokerKey() generate.Key { return generate.PlainKey("b1 identity") }

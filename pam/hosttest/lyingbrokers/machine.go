@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"

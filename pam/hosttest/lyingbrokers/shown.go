@@ -8,9 +8,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/model"
-	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
 // beforeFrame notes the state of the host's grants before the host receives a frame from the brokers. Call the returned

@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/pool/tokenfile"
 )

@@ -17,7 +17,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/protocol/poolenrol"
 	"pim-ssh/broker/statement"
 )
 

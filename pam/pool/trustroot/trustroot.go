@@ -14,10 +14,10 @@ import (
 	"context"
 	"fmt"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/pool/tokenfile"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/uplink/link"

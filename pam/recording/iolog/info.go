@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // Info describes one sudo run, as read from its log.json.

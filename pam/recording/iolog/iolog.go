@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // Reader reads one log. It opens files when it needs them.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // Entry is a line of the timing file. For keystrokes and anything else that is not recorded, only Delay is set.

@@ -3,7 +3,7 @@ package protocol
 import (
 	"time"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // Input and output are rate limited separately, each to half of the total. So even if a script floods the output, the

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // linkState is the state of a Sender's connection to the agent.

@@ -1,7 +1,7 @@
 package protocol
 
 import (
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

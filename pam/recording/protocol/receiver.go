@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

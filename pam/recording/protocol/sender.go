@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/module/wire"
 )

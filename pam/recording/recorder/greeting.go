@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 )
 
 // greet prints the message of the day, which sshd omits before a forced command, and a notice that the session is

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // sftpOptions matches sftp-server's arguments, each preceded by a NUL, if they consist only of options with their

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 // relay records and forwards the command's streams. When the command exits, relay makes sudo wait until all of the

@@ -3,7 +3,7 @@ package recorder
 import (
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/pam/recording/iolog"
 )
 

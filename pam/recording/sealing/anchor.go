@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/feature"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 )
 

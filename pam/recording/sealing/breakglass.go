@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/recording/iolog"
 )

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/pam/storage"
 )
 

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
-	"pim-ssh/broker/watch"
+	"pim-ssh/broker/protocol/recording"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/recording/protocol"
 )

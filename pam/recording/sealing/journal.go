@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 )
 
 // The journal stores chunks on disk until they are sent. It is a series of numbered files, called segments. All

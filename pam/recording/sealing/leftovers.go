@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/agent/daemons"
 	"pim-ssh/pam/system"

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 )
 
 func TestAPlaybookCostsOnePieceAndOneReportForEachRun(t *testing.T) {

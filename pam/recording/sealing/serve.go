@@ -10,7 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/recording/protocol"

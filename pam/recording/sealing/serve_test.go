@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/recording/protocol"
 )

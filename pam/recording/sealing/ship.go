@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/pam/clock"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/recording"
+	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 )

@@ -19,9 +19,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // Log is the file in which sudo logs, in JSON, the commands that users run under grants. The sudoers file of each grant

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 )
 
 // Conditional returns the directives that may apply to an account, for each keyword whose value may depend on more than

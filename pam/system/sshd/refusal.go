@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 )
 
 // Refusal checks whether sshd refuses an account regardless of its key, for example through DenyUsers. If so, "why"

@@ -8,7 +8,7 @@ import (
 
 	sd "github.com/coreos/go-systemd/v22/dbus"
 
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/pam/enforce/configfiles"
 )
 

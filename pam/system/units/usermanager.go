@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/filecheck"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/filecheck"
+	"pim-ssh/broker/lib/text"
 )
 
 // LingerDir has an empty file for each account whose user manager starts at boot.

@@ -3,7 +3,7 @@
 //
 // The agent supplies the URL, and a socket that the uplink and a broker tunnel to the provider. Either of them could
 // answer in the provider's place, and only the TLS verification done here prevents that. The agent trusts the result,
-// so the security of SSO grants depends on this package and on broker/idtoken/issuer.
+// so the security of SSO grants depends on this package and on broker/api/issuer.
 //
 // The agent's end is pam/uplink/link/keyfetch.go.
 package keyfetch
@@ -18,11 +18,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/api/issuer"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/uplink/link"
 )
 

@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 )
 
@@ -141,14 +141,14 @@ func (c *Client) ClaimIdentity(ctx context.Context) (inUse bool, err error) {
 }
 
 // AuditLog reads checkpoints and hashes of a broker's audit log.
-func (c *Client) AuditLog(ctx context.Context) audit.Source { return c.auditLog(ctx, OpAuditLog) }
+func (c *Client) AuditLog(ctx context.Context) logtree.Source { return c.auditLog(ctx, OpAuditLog) }
 
 // AuditLogOnce is like AuditLog, but does not retry. It asks each broker at most once for a file.
-func (c *Client) AuditLogOnce(ctx context.Context) audit.Source {
+func (c *Client) AuditLogOnce(ctx context.Context) logtree.Source {
 	return c.auditLog(ctx, OpAuditLogOnce)
 }
 
-func (c *Client) auditLog(ctx context.Context, op Op) audit.Source {
+func (c *Client) auditLog(ctx context.Context, op Op) logtree.Source {
 	return func(path string) ([]byte, error) { return callFor[[]byte](ctx, c, Call{Op: op, Path: path}, maxTile) }
 }
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // ErrDown is wrapped by each error whose cause is the uplink itself: it is not there, hangs, or breaks the protocol.

@@ -3,7 +3,7 @@ package link
 import (
 	"context"
 
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

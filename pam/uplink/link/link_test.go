@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
-	"pim-ssh/broker/watch"
 )
 
 func message(kind Kind, body string) string {

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"pim-ssh/broker/watch"
+	"pim-ssh/broker/protocol/watch"
 )
 
 // frameTimeout is how long the agent waits for the next message of a stream. It is a little longer than the uplink's

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

@@ -7,16 +7,16 @@ import (
 	"testing/fstest"
 	"time"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // day returns midnight UTC, n days after 1 June 2026.
@@ -37,8 +37,8 @@ func newLogCopy(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) log
 	c := logCopy{t: t, history: history.New(leaves, func(summary.Event) {})}
 	all, _, _ := leaves.Events(0, math.MaxInt)
 	head, grown, errGrow := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), all)
-	signed, errSign := audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: head}, d.LogKey)
-	for _, file := range append(grown, tiles.File{Path: audit.PathCheckpoint, Data: signed}) {
+	signed, errSign := logtree.Sign(logtree.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: head}, d.LogKey)
+	for _, file := range append(grown, tiles.File{Path: logtree.PathCheckpoint, Data: signed}) {
 		files[file.Path] = &fstest.MapFile{Data: file.Data}
 	}
 	var err error

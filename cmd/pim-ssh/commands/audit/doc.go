@@ -2,7 +2,7 @@
 // pim-ssh audit keygen.
 //
 // The commands parse flags and print. They never read the log's files themselves: package auditlog opens the log, and
-// broker/audit/reader reads and verifies it. The subfolders have the commands for recordings, evidence, standing
+// broker/auditor/reader reads and verifies it. The subfolders have the commands for recordings, evidence, standing
 // privileges and the report.
 //
 // Read command.go first, then grants.go.

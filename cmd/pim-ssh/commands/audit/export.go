@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

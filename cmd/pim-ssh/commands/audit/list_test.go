@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

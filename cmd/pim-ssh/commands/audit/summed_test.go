@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 func TestRunsPastTheDailyBudgetAreShownAsSummedUp(t *testing.T) {

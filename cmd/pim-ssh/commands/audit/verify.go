@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

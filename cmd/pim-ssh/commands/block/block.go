@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

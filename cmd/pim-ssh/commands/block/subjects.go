@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

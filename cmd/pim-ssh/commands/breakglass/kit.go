@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/breakglasskit"
 	"pim-ssh/cmd/pim-ssh/cli"

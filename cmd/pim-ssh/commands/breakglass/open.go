@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/breakglasskit"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"

@@ -16,16 +16,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verifylog"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditlog/backup"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/auditlog/verifylog"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -174,11 +174,11 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		//
 		// Do not call logs.Save in this case. That would overwrite the checkpoint saved on this computer, which is the
 		// evidence of the loss.
-		if i == 0 && audit.LacksEvents(err) {
+		if i == 0 && logtree.LacksEvents(err) {
 			auditLog.wentBack = true
 			if written, err = write(auditLog); err == nil {
 				env.Term.Warn("this backup contradicts a checkpoint saved on this computer, so keep your earlier backups; %s",
-					audit.HintSnapshot)
+					logtree.HintSnapshot)
 				return printBackup(env, written, path)
 			}
 		}

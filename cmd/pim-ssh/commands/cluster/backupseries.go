@@ -8,11 +8,11 @@ import (
 
 	"filippo.io/age"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/verifylog"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/auditlog/backup"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/auditlog/verifylog"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -131,8 +131,8 @@ func (s series) plan(r *brokerAuditLog) (partPlan, error) {
 	}
 	r.checks.Before = append(slices.Clone(r.checks.Before), verifylog.Seen{Signed: end, Epoch: newest.Epoch})
 
-	switch err := audit.Extends(r.Source, end.LogHead, r.Signed.LogHead); {
-	case audit.LacksEvents(err):
+	switch err := logtree.Extends(r.Source, end.LogHead, r.Signed.LogHead); {
+	case logtree.LacksEvents(err):
 		next.Contradicts = append(next.Contradicts, newest.Last())
 		next.why = fmt.Sprintf("the brokers were restored from a backup or a snapshot; keep series %d, which contains events that "+
 			"they no longer have", newest.Number)

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/carryover"
+	"pim-ssh/broker/auditlog/verifylog"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -30,7 +30,7 @@ type verifiedState struct {
 // maxPending limits the length of verifiedState.pending. Snapshots are possible only after certain events (see
 // verifiedState.add), so events are buffered until the next such point. If the buffer fills up first, the snapshot
 // stops advancing for the rest of this run.
-const maxPending = 64 * audit.Width
+const maxPending = 64 * logtree.Width
 
 func (v *verifiedState) path() (string, error) {
 	state, err := v.env.StateDir()
@@ -59,7 +59,7 @@ func (v *verifiedState) load(r brokerAuditLog, index uint64) *carryover.Snapshot
 
 	saved, err := carryover.Parse(data[:end])
 	if err != nil || saved.Size() < r.First() || saved.Size() > index ||
-		audit.Extends(r.Source, saved.Edge().LogHead, r.Signed.LogHead) != nil {
+		logtree.Extends(r.Source, saved.Edge().LogHead, r.Signed.LogHead) != nil {
 		return nil
 	}
 	return saved
@@ -74,13 +74,13 @@ func (v *verifiedState) begin(from *carryover.Snapshot) (err error) {
 
 // add buffers the next event, and advances the snapshot if one can be taken after that event. Two conditions must hold.
 // The event must be the last that its state machine command produced, and the number of events so far must be a
-// multiple of audit.Width.
+// multiple of logtree.Width.
 func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	if len(v.pending) == maxPending {
 		return nil
 	}
 	v.pending = append(v.pending, leaf)
-	if !e.Last || (e.Index+1)%audit.Width != 0 {
+	if !e.Last || (e.Index+1)%logtree.Width != 0 {
 		return nil
 	}
 

@@ -11,12 +11,12 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/invite"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/protocol/invite"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

@@ -16,13 +16,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/userview"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 )
 
 func TestTheCommentedRolesAreValid(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/breakglasskit"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/pam/pool/tokenfile"
 )

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/openssh"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hostview"

@@ -15,7 +15,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/protocol/poolenrol"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/pam/pool/tokenfile"

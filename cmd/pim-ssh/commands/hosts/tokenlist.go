@@ -13,13 +13,13 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/feature"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/pam/pool/tokenfile"
 )

@@ -5,8 +5,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/topictest"
-	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
 

@@ -13,12 +13,12 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"pim-ssh/broker/api/issuer"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/idtoken/issuer"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"slices"
 
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/api/issuer"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/sso"
 )

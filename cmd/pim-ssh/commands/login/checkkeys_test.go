@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"pim-ssh/broker/idtoken/issuer"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/broker/api/issuer"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/pim-ssh/sso"
 )

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/idtoken/claims"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/idtoken/claims"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/sso"

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/pim-ssh/sso"
 )

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
 )
 
 // certificate is the server's TLS certificate. Another program renews the files on disk.

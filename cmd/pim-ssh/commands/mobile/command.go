@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/semaphore"
 
-	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/filecheck"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"

@@ -9,8 +9,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 )
 

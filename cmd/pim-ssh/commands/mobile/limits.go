@@ -13,8 +13,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/addrlimit"
-	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/lib/addrlimit"
+	"pim-ssh/broker/lib/inflight"
 )
 
 // The server's limits on sizes, connections, request rates and time. The man page pim-ssh-page(8) documents them.

@@ -11,7 +11,7 @@ import (
 	"io/fs"
 	"os"
 
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/statement"
 )
 

@@ -8,8 +8,8 @@ import (
 	"net"
 	"path/filepath"
 
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/yamlfile"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -3,11 +3,11 @@ package mobile
 import (
 	"testing"
 
+	"pim-ssh/broker/api/issuer"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/idtoken/issuer"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

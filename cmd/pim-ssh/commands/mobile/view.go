@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/layout"
 )

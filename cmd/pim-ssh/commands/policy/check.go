@@ -6,12 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/policyedit"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -2,7 +2,7 @@
 // as the next revision (into a file or the other stewards' inbox), and publish and show revisions. The subcommands
 // person and prune are in package users, and add-sso is in package login.
 //
-// It makes no access decisions: broker/policy has the rules, and broker/policy/policyfile reads the file. Package
+// It makes no access decisions: broker/policy has the rules, and broker/policyfile reads the file. Package
 // policyedit shows, signs and publishes revisions.
 //
 // Read policy.go first, then edit.go and propose.go.

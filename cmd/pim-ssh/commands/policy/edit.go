@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/policyedit"
 )

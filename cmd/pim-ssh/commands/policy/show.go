@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/bounded"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/lib/bounded"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/policyedit"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -3,7 +3,7 @@ package policy
 import (
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/policyedit"
 )

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hostview"
 	"pim-ssh/cmd/pim-ssh/openssh"

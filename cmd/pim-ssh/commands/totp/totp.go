@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/mfa/totp"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

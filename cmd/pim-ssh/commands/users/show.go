@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/lists"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/userview"

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

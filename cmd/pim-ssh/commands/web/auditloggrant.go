@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/layout"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hostview"

@@ -8,9 +8,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policyfile/lint"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/layout"

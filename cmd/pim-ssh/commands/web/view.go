@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/layout"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policyfile/lint"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 )
 
 // hostWith returns a host with these sudo rules and accounts, plus the accounts root, alice and bob.

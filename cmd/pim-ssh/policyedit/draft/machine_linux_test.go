@@ -16,9 +16,9 @@ import (
 	"github.com/goccy/go-yaml"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/privileges"
 )

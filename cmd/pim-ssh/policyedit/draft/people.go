@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // Options override the draft's guesses about who owns an account.

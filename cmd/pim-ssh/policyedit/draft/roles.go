@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/protocol/hostprivileges"
 )
 
 // role is a drafted role: privileges that the same users have on a set of hosts.

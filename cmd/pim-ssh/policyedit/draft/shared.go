@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // imageAccount matches the default accounts of cloud and distribution images, which several users often share.

@@ -3,7 +3,7 @@ package draft
 import (
 	"strings"
 
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 )
 
 // humanAccount returns an account with one SSH key, whose comment is NAME@laptop.

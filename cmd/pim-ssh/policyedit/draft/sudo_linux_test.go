@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/protocol/hostprivileges"
 )
 
 var sudoersFiles = flag.Uint64("sudoers", 300, "how many generated sudoers files to try with the tag soak")

@@ -21,8 +21,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
 	"pim-ssh/packaging/test/wait"
@@ -32,6 +32,7 @@ import (
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/finding"
+	hostfollow "pim-ssh/pam/follow"
 	"pim-ssh/pam/hostd"
 	"pim-ssh/pam/hosttest"
 	hostjoin "pim-ssh/pam/join"
@@ -42,7 +43,6 @@ import (
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
-	hostfollow "pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/link"
 	"pim-ssh/pam/uplink/uplinktest"
 )

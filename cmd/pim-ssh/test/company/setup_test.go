@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/brokertest/seeded"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/pam/hosttest"
 )
 

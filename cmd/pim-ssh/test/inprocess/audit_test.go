@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 

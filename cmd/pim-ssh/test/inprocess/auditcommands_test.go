@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
 )

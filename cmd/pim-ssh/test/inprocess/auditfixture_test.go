@@ -16,12 +16,12 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -106,10 +106,10 @@ func (b *auditLog) publish(dir string, key ssh.Signer) {
 	b.must(os.RemoveAll(dir))
 	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(os.DirFS(dir)), b.leaves)
 	b.must(err)
-	text, err := audit.Sign(audit.Checkpoint{Deployment: b.chain.Deployment(), LogHead: head, State: b.state.Digest()},
+	text, err := logtree.Sign(logtree.Checkpoint{Deployment: b.chain.Deployment(), LogHead: head, State: b.state.Digest()},
 		key)
 	b.must(err)
-	for _, f := range append(files, tiles.File{Path: audit.PathCheckpoint, Data: text}) {
+	for _, f := range append(files, tiles.File{Path: logtree.PathCheckpoint, Data: text}) {
 		b.must(cli.WriteFile(filepath.Join(dir, f.Path), f.Data, 0o600))
 	}
 }
@@ -173,7 +173,7 @@ func (three *threeBrokers) routes(name string) http.Handler {
 			writeJSON(w, api.Cluster{Rules: three.rules}, 200)
 		case three.index[name] != nil && path == "events-for":
 			three.index[name](w, r)
-		case errors.Is(err, fs.ErrNotExist), path == audit.PathCheckpoint && three.late[name].Add(-1) >= 0:
+		case errors.Is(err, fs.ErrNotExist), path == logtree.PathCheckpoint && three.late[name].Add(-1) >= 0:
 			writeJSON(w, api.Problem{Kind: "missing", Message: "no " + path}, 404)
 		default:
 			w.Write(data)

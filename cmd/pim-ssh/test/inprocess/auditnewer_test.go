@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit/evidence"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditor/evidence"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/test/clitest"

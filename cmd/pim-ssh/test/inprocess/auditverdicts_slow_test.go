@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/auditor/verdict"
 )
 
 func TestEveryReadingCommandGivesTheSameVerdict(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -49,7 +49,7 @@ func TestBackupsAddToTheOneBefore(t *testing.T) {
 
 	want(2, "mkdir", "cluster", "backup", dir+"/none/", "--to", key.Recipient().String())
 	restore(1, "contains no backup parts", dir)
-	grow(b, audit.Width)
+	grow(b, logtree.Width)
 	first := len(b.leaves)
 	want(0, "0001-000001.age", backUp...)
 	want(0, "added 0 events; a restore requires the whole series, which now has 1 part", backUp...)

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/invite"
+	"pim-ssh/broker/lib/atomicfile"
+	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/commands"

@@ -9,14 +9,14 @@ import (
 
 	"filippo.io/age/agessh"
 
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/backup"
+	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
@@ -51,7 +51,7 @@ func (b *auditLog) checkpoint() []byte {
 		tree.Add(leaf)
 	}
 	head, _ := tree.Head(tree.Size())
-	text, err := audit.Sign(audit.Checkpoint{Deployment: b.chain.Deployment(), LogHead: head, State: b.state.Digest()},
+	text, err := logtree.Sign(logtree.Checkpoint{Deployment: b.chain.Deployment(), LogHead: head, State: b.state.Digest()},
 		b.log)
 	b.must(err)
 	return text

@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/test/clitest"

@@ -17,14 +17,14 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/test/clitest"
 	"pim-ssh/pam/agent/ledger"
+	hostfollow "pim-ssh/pam/follow"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/storage"
-	hostfollow "pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/uplinktest"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/pool/tokenfile"
 )

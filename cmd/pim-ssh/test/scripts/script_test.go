@@ -22,8 +22,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/commands"
 	"pim-ssh/cmd/pim-ssh/test/clitest"

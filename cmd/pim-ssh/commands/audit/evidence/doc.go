@@ -3,5 +3,5 @@
 // has not joined the deployment. Verifying needs the deployment's ID but no private key. Playing also needs a key that
 // decrypts the recordings.
 //
-// Package broker/audit/evidence defines the format and determines what a folder proves. Read write.go first.
+// Package broker/auditor/evidence defines the format and determines what a folder proves. Read write.go first.
 package evidence

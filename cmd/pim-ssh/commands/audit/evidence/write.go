@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/audit/evidence"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/text"
+	"pim-ssh/broker/auditor/evidence"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

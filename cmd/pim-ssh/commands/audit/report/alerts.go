@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

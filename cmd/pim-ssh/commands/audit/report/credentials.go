@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // credential is what a block can name: an SSH key, an SSO subject at its identity provider, or a workload identity.

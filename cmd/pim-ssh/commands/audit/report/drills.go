@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/audit/drill"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/auditor/drill"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 // reviewedDrill is a test of break-glass, with the reviews of its sessions.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 )
 
 // coverage summarises the gaps in the audit log during the period.

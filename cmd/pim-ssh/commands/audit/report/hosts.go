@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"slices"
 
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostprivileges"
+	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // host collects the reports for one host name. Several machines may have had that name at different times.

@@ -1,9 +1,9 @@
 package report
 
 import (
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 

@@ -6,13 +6,13 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 // outcome is the effect of a leaver's blocks and removal, at the end of the period.

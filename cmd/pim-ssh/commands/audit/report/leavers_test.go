@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"testing"
 
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/topictest"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

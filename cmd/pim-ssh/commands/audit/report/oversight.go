@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/lists"
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -2,12 +2,12 @@ package report
 
 import (
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/drill"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditor/drill"
+	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 )
 

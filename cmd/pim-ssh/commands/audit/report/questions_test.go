@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hostprivileges"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

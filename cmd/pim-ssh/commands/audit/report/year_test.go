@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/rules/alert"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 

@@ -1,0 +1,200 @@
+package yamlfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/lib/text"
+)
+
+// settings has every kind of field that broker.yaml, host.yaml and page.yaml have.
+type settings struct {
+	Listen string    `yaml:"listen"`
+	Accept []string  `yaml:"accept"`
+	Feed   []feed    `yaml:"feed"`
+	Pool   *Endpoint `yaml:"pool"`
+	Quota  size      `yaml:"quota"`
+}
+
+type feed struct {
+	Endpoint `yaml:",inline"`
+	MaxLine  int      `yaml:"max_line"`
+	Events   []string `yaml:"events"`
+}
+
+// Endpoint is exported because the library cannot fill an unexported inline field.
+type Endpoint struct {
+	Name string `yaml:"name"`
+	URL  string `yaml:"url"`
+}
+
+type size int64
+
+func (s *size) UnmarshalText(written []byte) error {
+	bytes, ok := text.ParseSize(string(written))
+	if !ok {
+		return errors.New("not a size")
+	}
+	*s = size(bytes)
+	return nil
+}
+
+var allKeys = strings.Fields("listen accept feed pool quota max_line events name url")
+
+// decodeAsReleased reads a settings file as release 0.3.0 does.
+func decodeAsReleased(data []byte) (s settings, err error) {
+	err = yaml.NewDecoder(bytes.NewReader(text.Decode(data)), yaml.Strict()).Decode(&s)
+	if errors.Is(err, io.EOF) {
+		return s, nil
+	}
+	return s, err
+}
+
+var acceptedSettings = map[string]string{
+	"an empty file":                  "",
+	"only comments":                  "# a\n\n# b\n",
+	"only a document header":         "---\n",
+	"a header after comments":        "# managed by Ansible\n---\nlisten: a\n",
+	"a directive":                    "%YAML 1.2\n---\nlisten: a\n",
+	"an end marker":                  "---\nlisten: a\n...\n",
+	"an empty second document":       "listen: a\n---\n# nothing\n",
+	"dashes in block text":           "listen: |\n  a\n  ---\n  b\naccept: [c]\n",
+	"an anchor on a list":            "feed:\n- {name: a, events: &e [x, y]}\n- {name: b, events: *e}\n",
+	"an anchor on a number as text":  "accept: [&n 7]\nlisten: *n\n",
+	"a merge key":                    "pool: &p {url: u}\nfeed:\n- <<: *p\n  name: b\n",
+	"tags":                           "listen: !!str 7443\n",
+	"folded text":                    "listen: >-\n  a\n  b\n",
+	"quoted text on two lines":       "listen: \"a\n  b\"\n",
+	"tabs after a colon and a value": "listen:\ta\t# b\tc\n",
+	"Latin-1 in a comment":           "# M\xfcller\nlisten: a\n",
+	"odd characters in a comment":    "# a\u00a0b\u200dc\nlisten: a\n",
+	"a no-break space in quotes":     "listen: \"a\u00a0\"\n",
+	"a byte order mark and CRLF":     "\ufefflisten: a\r\naccept: [b]\r\n",
+	"UTF-16":                         "\xff\xfel\x00i\x00s\x00t\x00e\x00n\x00:\x00 \x00a\x00",
+	"a no-break space in block text": "listen: |-\n  a\u00a0\naccept:\n- >-\n  b\u00a0\n",
+	"empty values":                   "listen:\naccept:\npool:\n",
+	"JSON":                           `{"listen": ":7443", "feed": [{"url": "https://a/b", "max_line": 9}], "quota": "2GB"}`,
+}
+
+func TestSettingsThatReleasesReadMeanTheSame(t *testing.T) {
+	for what, file := range acceptedSettings {
+		want, err := decodeAsReleased([]byte(file))
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		var got settings
+		if err := Decode("a.yaml", []byte(file), allKeys, &got); err != nil || !cmp.Equal(got, want) {
+			t.Errorf("%s: got %+v and %v, want %+v", what, got, err, want)
+		}
+	}
+}
+
+var refusedSettings = map[string]struct{ file, want string }{
+	"a second document":         {"listen: a\n---\naccept: [b]\n", "a.yaml:2:1: a second YAML document (---) is not allowed"},
+	"a third document":          {"---\nlisten: a\n---\n---\naccept: [b]\n", "a.yaml:4:1: a second YAML document"},
+	"an empty first document":   {"---\n---\naccept: [b]\n", "a.yaml:2:1: a second YAML document"},
+	"content after the end":     {"listen: a\n...\naccept: [b]\n", "a.yaml:2:1: the document end marker"},
+	"a misspelt key":            {"listen: a\nacept: []\n", `a.yaml:2:1: unknown key "acept": did you mean "accept"?`},
+	"a misspelt inline key":     {"feed:\n- nme: a\n", `a.yaml:2:3: unknown key "nme": did you mean "name"?`},
+	"a misspelt merged key":     {"feed:\n- <<: {nme: a}\n", `a.yaml:2:8: unknown key "nme"`},
+	"a key that is like none":   {"pool: {xxxxxxx: a}\n", "the keys allowed here are name, url"},
+	"a key at the wrong level":  {"pool:\nurl: a\n", `a.yaml:2:1: key "url" is not allowed here: check its indentation`},
+	"two mistakes":              {"acept: []\nlisen: a\n", "\na.yaml:2:1: unknown key"},
+	"a repeated key":            {"listen: a\nlisten: b\n", `a.yaml:2:1: duplicate key "listen": it is already defined on line 1`},
+	"text for a list":           {"accept: a\n", "a.yaml:1:9: accept must be a list such as [a, b], not text"},
+	"a list for text":           {"listen: [a]\n", "a.yaml:1:9: listen must be a single value, not a list"},
+	"a list for the file":       {"- a\n", "a.yaml:1:1: the file must be a mapping (key: value), not a list"},
+	"text for a number":         {"feed: [{max_line: many}]\n", "a.yaml:1:19: max_line must be a whole number"},
+	"a value with its own form": {"listen: a\nquota: big\n", "a.yaml:2:8: quota: not a size"},
+	"an open quote":             {"listen: a\naccept: \"b\n", "a.yaml:2:9: invalid YAML"},
+	"a no-break space as blank": {"listen:\u00a0a\n", "a.yaml:1:8: this looks like a space"},
+	"no-break spaces as indent": {"pool:\n\u00a0\u00a0name: a\n", "a.yaml:2:1: this looks like a space"},
+	"a no-break space in front": {"listen: \u00a0a\n", "a.yaml:1:9: this looks like a space"},
+	"a zero-width space":        {"listen: a\u200b\n", "a.yaml:1:9: this is a tab, a control character or an invisible"},
+	"a tab as indent":           {"pool:\n\tname: a\n", "a.yaml:2:1: this is a tab"},
+	"an unknown alias":          {"accept: [*a]\n", "a.yaml:1:10: unknown alias *a"},
+	"an alias of itself":        {"pool: &a {<<: *a}\n", "unknown alias *a"},
+	"a no-break space behind":   {"listen: a\u00a0\n", "a.yaml:1:9: this looks like a space"},
+	"a zero-width space first":  {"listen: \u200ba\n", "a.yaml:1:9: this is a tab, a control"},
+	"a directive after a value": {"listen: a\n...\n%YAML 1.2\n", "a.yaml:2:1: the document end marker"},
+	"a list of merged keys":     {"pool: {<<: [{url: a}, {nme: b}]}\n", `a.yaml:1:24: unknown key "nme"`},
+	"a mapping for text":        {"listen: {a: b}\n", "a.yaml:1:9: listen must be a single value, not a mapping"},
+	"a huge number":             {"feed: [{max_line: 18446744073709551615}]\n", "a.yaml:1:19: cannot unmarshal"},
+	"a billion laughs":          {aliasesOfAliases(), "aliases (*) in this file expand to more than"},
+	"1000 nested brackets":      {"feed: " + strings.Repeat("[", 1000), "a.yaml:1:23: " + nestedTooDeeply},
+}
+
+func aliasesOfAliases() string {
+	file := "a0: &a0 [x, x]\n"
+	for i := range 70 {
+		file += fmt.Sprintf("a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
+	}
+	return file + "listen: !!str *a70\n"
+}
+
+func TestMistakesInSettingsAreReportedWithTheirPlace(t *testing.T) {
+	for what, c := range refusedSettings {
+		err := Decode("a.yaml", []byte(c.file), allKeys, new(settings))
+		if err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", what, err, c.want)
+		}
+	}
+}
+
+func TestOnlyTheMistakeIsReported(t *testing.T) {
+	const valid = "listen:\naccept: [a]\nquota: 2GB\npool: {<<: {url: a}}\n" +
+		"feed: [{max_line: 0x10}, {max_line: '7'}, null]\n"
+	for file, want := range map[string]string{
+		valid + "xxxxxxx: a\n": `6:1: unknown key "xxxxxxx": the keys allowed here are ` +
+			"accept, feed, listen, pool, quota",
+		"listen: a\nlisten: [b]\n":   `2:1: duplicate key "listen": it is already defined on line 1`,
+		strings.Repeat("[", 17):      "1:17: " + nestedTooDeeply,
+		"pool: a\n":                  "1:7: pool must be a mapping (key: value), not text",
+		"listen: a\n---\nb: c\nd: [": "2:1: " + secondDocument,
+		"listen: a\n...\nb: c\nd: [": "2:1: " + endOfDocument,
+		"*a : b\n": "1:1: unknown alias *a: define &a above it, " +
+			"or put text that begins with * in quotes",
+	} {
+		if err := Decode("a.yaml", []byte(file), allKeys, new(settings)); err == nil || err.Error() != "a.yaml:"+want {
+			t.Errorf("%q: got %v, want %q", file, err, want)
+		}
+	}
+}
+
+// FuzzRead checks that every problem has a place, and that accepted settings mean what they meant to release 0.3.0.
+func FuzzRead(f *testing.F) {
+	for _, file := range acceptedSettings {
+		f.Add([]byte(file))
+	}
+	for _, c := range refusedSettings {
+		f.Add([]byte(c.file[:min(len(c.file), 2000)]))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		r := Reader{Name: "a.yaml"}
+		if root := r.Parse(data); (root == nil) != (r.Err() != nil) {
+			t.Fatalf("Parse returned %v with %v", root, r.Err())
+		}
+		var got settings
+		Locate("a.yaml", data, "feed", 0, "url")
+		err := Decode("a.yaml", data, allKeys, &got)
+		for _, err := range []error{r.Err(), err} {
+			var found Errors
+			if err != nil && (!errors.As(err, &found) || found[0].Line < 1 || found[0].Column < 1) {
+				t.Fatalf("a problem without a place: %v", err)
+			}
+		}
+		if err != nil {
+			return
+		}
+		if want, err := decodeAsReleased(data); err == nil && !cmp.Equal(got, want) {
+			t.Fatalf("got %+v, want %+v", got, want)
+		}
+	})
+}

@@ -1,0 +1,177 @@
+package policyfile
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/lib/yamlfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Defaults for identity providers that log users in, and for workload identities.
+const (
+	defaultSubject      = "sub"
+	defaultName         = "preferred_username"
+	defaultScope        = "profile" // the scope that provides the defaultName claim
+	defaultLasts        = statement.Day
+	defaultMachineLasts = statement.Seconds(3600)
+)
+
+// NoSubject is the subject of a user who has no account at an identity provider.
+const NoSubject = "none"
+
+func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
+	var i policy.Issuer
+	r.object(e.Value, "an identity provider", nil,
+		r.textField("url", true, &i.URL),
+		field{"keys", true, func(n ast.Node) { i.KeysURL, i.Keys = r.issuerKeys(n) }},
+		fieldOf("ca", false, &i.CA, r.certificates),
+		scalarField("client", false, &i.Client, r.typed),
+		scalarField("client_secret", false, &i.ClientSecret, r.typed),
+		listField(r, "scopes", false, &i.Scopes, parseScope),
+		scalarField("subject", false, &i.Subject, r.typed),
+		scalarField("name", false, &i.Name, r.typed),
+		scalarField("account", false, &i.Account, r.typed),
+		fieldOf("groups", false, &i.Groups, r.groupsClaim),
+		parsedField(r, "domain", false, &i.Domain, parseDomain),
+		fieldOf("claims", false, &i.Claims, r.claims),
+		fieldOf("second_factor", false, &i.SecondFactor, r.factorClaims),
+		fieldOf("since", false, &i.SinceIssued, r.since),
+		scalarField("lasts", false, &i.Lasts, r.duration),
+	)
+	if i.Client == "" {
+		return i
+	}
+
+	i.Subject = cmp.Or(i.Subject, defaultSubject)
+	i.Name = cmp.Or(i.Name, defaultName)
+	i.Lasts = cmp.Or(i.Lasts, defaultLasts)
+	if i.Scopes == nil {
+		i.Scopes = []string{defaultScope}
+	}
+	return i
+}
+
+// typed returns a scalar exactly as it was written, so that values such as 007, 1.10 and true stay strings.
+func (r *reader) typed(n ast.Node, what string) string {
+	switch n.(type) {
+	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
+	default:
+		r.Report(n, "%s must be a single value, not %s", what, yamlfile.KindOf(n))
+		return ""
+	}
+	written := n.GetToken().Value
+	if written == "" {
+		r.Report(n, "%s is empty", what)
+	}
+	return written
+}
+
+func parseScope(written string) (string, error) {
+	if strings.Contains(written, " ") {
+		return "", errors.New("a scope cannot contain a space: separate scopes with commas")
+	}
+	return written, nil
+}
+
+func parseDomain(written string) (string, error) {
+	if written == "" || strings.ContainsAny(written, "@/ ") {
+		return "", errors.New("domain must be the part of user names after the @, such as corp.example")
+	}
+	return written, nil
+}
+
+func (r *reader) groupsClaim(n ast.Node) string {
+	if _, is := n.(*ast.SequenceNode); is {
+		r.Report(n, "groups must be the name of the claim that lists a user's groups; the groups themselves "+
+			"go into roles, such as corp:dba")
+		return ""
+	}
+	return r.typed(n, "groups")
+}
+
+func (r *reader) claims(n ast.Node) map[string]string {
+	claims := map[string]string{}
+	r.eachKey(n, "claims", func(e yamlfile.Pair) {
+		if _, is := e.Value.(*ast.MappingNode); is {
+			r.ReportAt(e.At, "claim %q must be a single value: refer to a nested claim by its path, such as a.b", yamlfile.Shorten(e.Key))
+			return
+		}
+		claims[e.Key] = r.typed(e.Value, "claim "+yamlfile.Shorten(e.Key))
+	})
+	return claims
+}
+
+// factorClaims reads the claims that indicate MFA, such as {amr: [mfa, hwk]}. A single value may be written without a
+// list.
+func (r *reader) factorClaims(n ast.Node) map[string][]string {
+	if _, is := n.(*ast.MappingNode); !is {
+		r.Report(n, "second_factor of an identity provider must be claims with their values, such as {amr: "+
+			"[mfa]}, not %s", yamlfile.KindOf(n))
+		return nil
+	}
+	claims := map[string][]string{}
+	r.eachKey(n, "second_factor", func(e yamlfile.Pair) {
+		value := func(n ast.Node) string { return r.typed(n, "a value of "+yamlfile.Shorten(e.Key)) }
+		if _, is := e.Value.(*ast.SequenceNode); is {
+			claims[e.Key] = items(r, e.Value, yamlfile.Shorten(e.Key), "values", value)
+		} else {
+			claims[e.Key] = []string{value(e.Value)}
+		}
+	})
+	return claims
+}
+
+// since reads the "since" key, and reports whether the login time comes from the iat claim instead of auth_time.
+func (r *reader) since(n ast.Node) bool {
+	return oneOf(r, n, "since", "auth_time", "iat") == "iat"
+}
+
+func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
+	machines := map[statement.Person]policy.Machine{}
+	r.eachKey(n, "machines", func(e yamlfile.Pair) {
+		name, err := statement.ParsePerson(e.Key)
+		if err != nil {
+			r.ReportAt(e.At, "workload identities follow the rules for user names: %v", err)
+			return
+		}
+		m := policy.Machine{Lasts: defaultMachineLasts}
+		r.object(e.Value, "a workload identity", nil,
+			parsedField(r, "issuer", true, &m.Issuer, statement.ParseIssuerName),
+			fieldOf("claims", true, &m.Claims, r.claims),
+			scalarField("lasts", false, &m.Lasts, r.duration),
+		)
+		machines[name] = m
+	})
+	return machines
+}
+
+// subject reads a user's subject at one identity provider. NoSubject becomes "".
+func (r *reader) subject(e yamlfile.Pair) string {
+	subject := r.typed(e.Value, "the subject at "+e.Key)
+	return when(subject != NoSubject, subject)
+}
+
+// auditors reads the list of auditors and splits it into users and directory groups.
+func (r *reader) auditors(n ast.Node) (people []statement.Person, groups []policy.Name) {
+	names := textList(r, n, "auditors", func(written string) (policy.Name, error) {
+		if _, inDirectory := policy.Name(written).Issuer(); inDirectory {
+			return policy.Name(written), nil
+		}
+		person, err := statement.ParsePerson(written)
+		return policy.Name(person), err
+	})
+
+	for _, name := range names {
+		if _, inDirectory := name.Issuer(); inDirectory {
+			groups = append(groups, name)
+		} else {
+			people = append(people, statement.Person(name))
+		}
+	}
+	return people, groups
+}
