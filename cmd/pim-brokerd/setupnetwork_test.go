@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -205,8 +206,8 @@ func TestInterruptedInitContinues(t *testing.T) {
 	})
 	mustSay(t, dave.init(broker.Unavailable.ExitCode(), line), "run this command again")
 	b1.mustStillWait()
-	made := func() string { return dave.read(userRecovery) + dave.read(".ssh/id_ed25519") + dave.read(userPolicy) }
-	first := made()
+	keys := func() string { return dave.read(userRecovery) + dave.read(".ssh/id_ed25519") }
+	firstKeys, firstPolicy := keys(), dave.read(userPolicy)
 
 	line = b1.line()
 	network.handle(func(_ int32, user net.Conn) { forward(user, untilAccepted{user, b1}, b1) })
@@ -220,7 +221,9 @@ func TestInterruptedInitContinues(t *testing.T) {
 	mustSay(t, dave.init(broker.Invalid.ExitCode(), line), "ssh cannot read")
 	write(t, dave.dir, ".ssh/config", "")
 	mustSay(t, dave.init(0, line), "Move the recovery key offline", "pim-ssh host add NAME")
-	if made() != first || dave.read(userPolicy+".old") != "# an older file\n" {
+	// The second run signed the policy again, at its own time, so the file may name another revision as its origin.
+	samePolicy := policyfile.EqualExceptOrigin([]byte(dave.read(userPolicy)), []byte(firstPolicy))
+	if keys() != firstKeys || !samePolicy || dave.read(userPolicy+".old") != "# an older file\n" {
 		t.Error("a later run replaced a key or a policy.yaml")
 	}
 	mustSay(t, dave.mustRun(0, "account", "whoami"), "steward")
