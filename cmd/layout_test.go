@@ -17,7 +17,7 @@ import (
 
 // pure lists the packages that must be deterministic: their results may depend only on their arguments.
 var pure = []string{"broker", "broker/protocol/refusal", "broker/protocol/mfa", "broker/protocol/idtoken/claims", "broker/protocol/poolenrol", "broker/rules/fsm", "broker/rules/event",
-	"broker/protocol/logtree", "broker/auditor/verdict", "broker/auditlog/verifylog", "broker/policy", "broker/statement", "broker/protocol/idtoken",
+	"broker/protocol/logtree", "broker/protocol/verdict", "broker/auditlog/verifylog", "broker/policy", "broker/statement", "broker/protocol/idtoken",
 	"broker/rules/alert", "broker/rules/summary", "certs", "pam/module/wire", "pam/enforce/configfiles", "pam/finding", "broker/protocol/watch",
 	"broker/protocol/feature"}
 

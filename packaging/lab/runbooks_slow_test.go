@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"

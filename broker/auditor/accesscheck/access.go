@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"

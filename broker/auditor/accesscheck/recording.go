@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/verdict"
 )
 
 // Verdict returns the overall result of verifying the access, from its remarks and from the problems that Read found.

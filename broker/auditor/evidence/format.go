@@ -10,9 +10,9 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"pim-ssh/broker/auditor/accesscheck"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/auditor/accesscheck"
-	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 )
 

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/protocol/recording"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )

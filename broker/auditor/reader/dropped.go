@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditor/archive"
 	"pim-ssh/broker/auditor/archive/store"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 )

@@ -7,8 +7,8 @@ import (
 
 	"pim-ssh/broker/auditor/accesscheck"
 	"pim-ssh/broker/auditor/eventcheck"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/summary"

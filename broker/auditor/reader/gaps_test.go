@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"

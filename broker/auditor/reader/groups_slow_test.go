@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 )
 

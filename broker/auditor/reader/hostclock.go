@@ -3,8 +3,8 @@ package reader
 import (
 	"fmt"
 
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"

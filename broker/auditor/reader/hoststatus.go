@@ -7,9 +7,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/verdict"
 )
 
 // Reason codes that this package defines. Packages hostverify and accesscheck define more.

@@ -8,9 +8,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditor/accesscheck"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 )

@@ -13,10 +13,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 )

@@ -7,11 +7,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditlog/tiles"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"

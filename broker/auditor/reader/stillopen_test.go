@@ -7,8 +7,8 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/auditor/accesscheck"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 )

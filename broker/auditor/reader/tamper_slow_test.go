@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker/auditlog/verifylog"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/brokertest/soak"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 )

@@ -5,8 +5,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditor/eventcheck"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/summary"
 )

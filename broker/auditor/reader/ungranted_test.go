@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/summary"

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditlog/verifylog"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )

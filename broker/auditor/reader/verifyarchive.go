@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/auditor/archive"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/verdict"
 )
 
 // verifiedPeriods holds the archive's periods that passed verification.

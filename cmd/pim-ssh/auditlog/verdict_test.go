@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

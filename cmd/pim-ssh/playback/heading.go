@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/auditor/accesscheck"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/protocol/recording"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"pim-ssh/broker/auditor/accesscheck"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/recording"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"

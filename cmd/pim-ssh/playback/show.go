@@ -9,10 +9,10 @@ import (
 
 	"pim-ssh/broker/auditor/accesscheck"
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/protocol/recording"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/auditor/accesscheck"
-	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/verdict"
 )
 
 // The web page folds a long list of remarks away, but always shows the verdict's notes.

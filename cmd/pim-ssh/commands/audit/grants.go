@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"

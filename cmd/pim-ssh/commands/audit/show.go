@@ -11,8 +11,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/auditlog"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/auditor/verdict"
+	"pim-ssh/broker/protocol/verdict"
 )
 
 func TestEveryReadingCommandGivesTheSameVerdict(t *testing.T) {

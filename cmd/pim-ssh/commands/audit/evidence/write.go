@@ -13,9 +13,9 @@ import (
 
 	"pim-ssh/broker/auditor/evidence"
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/hostverify"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/statement"
 )
 

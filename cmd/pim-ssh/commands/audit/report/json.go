@@ -1,8 +1,8 @@
 package report
 
 import (
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )

@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/topictest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"

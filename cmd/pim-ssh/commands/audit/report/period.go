@@ -3,8 +3,8 @@ package report
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditor/drill"
-	"pim-ssh/broker/auditor/verdict"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
