@@ -13,7 +13,6 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/goccy/go-yaml/ast"
 
-	"pim-ssh/broker/api/issuer"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/protocol/idtoken"
@@ -49,7 +48,7 @@ func (r *reader) webKey(n ast.Node) idtoken.Key {
 	var key idtoken.Key
 	data, err := json.Marshal(members)
 	if err == nil {
-		key, err = issuer.ParseKey(data)
+		key, err = idtoken.ParseWebKey(data)
 	}
 	if err != nil {
 		r.Report(n, "this is not a JSON Web Key that can sign tokens: %v", err)

@@ -10,9 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/go-jose/go-jose/v4"
 
 	"pim-ssh/broker/protocol/idtoken"
 )
@@ -44,7 +41,7 @@ func ParseKeySet(data []byte) ([]idtoken.Key, error) {
 	var keys []idtoken.Key
 	unusable := errors.New("it is empty")
 	for _, value := range set.Keys {
-		if key, err := ParseKey(value); err == nil {
+		if key, err := idtoken.ParseWebKey(value); err == nil {
 			keys = append(keys, key)
 		} else {
 			unusable = err
@@ -56,45 +53,4 @@ func ParseKeySet(data []byte) ([]idtoken.Key, error) {
 
 	slices.SortFunc(keys, idtoken.Compare)
 	return slices.Compact(keys), nil
-}
-
-// webKey holds only the fields of a JSON Web Key that we need. Other fields, such as x5c and x5t, are deliberately
-// ignored, because providers often publish malformed values for them.
-type webKey struct {
-	Type  string `json:"kty"`
-	ID    string `json:"kid"`
-	Use   string `json:"use"`
-	Curve string `json:"crv"`
-	N     string `json:"n"`
-	E     string `json:"e"`
-	X     string `json:"x"`
-	Y     string `json:"y"`
-	D     string `json:"d"`
-}
-
-// toBase64URL converts the padded or standard base64 that some providers publish.
-var toBase64URL = strings.NewReplacer("+", "-", "/", "_", "=", "")
-
-// ParseKey reads one JSON Web Key that may sign tokens.
-func ParseKey(data []byte) (idtoken.Key, error) {
-	var key webKey
-	err := json.Unmarshal(data, &key)
-	switch {
-	case err != nil:
-		return idtoken.Key{}, err
-	case key.Use != "" && key.Use != "sig":
-		return idtoken.Key{}, fmt.Errorf("its use is %.20q, not sig", key.Use)
-	case key.D != "":
-		return idtoken.Key{}, errors.New("its private half is published, so anyone can sign with it")
-	}
-
-	for _, number := range []*string{&key.N, &key.E, &key.X, &key.Y} {
-		*number = toBase64URL.Replace(*number)
-	}
-	data, _ = json.Marshal(key, json.OmitZeroStructFields(true)) // cannot fail, because the strings were just decoded
-	var jwk jose.JSONWebKey
-	if err := jwk.UnmarshalJSON(data); err != nil {
-		return idtoken.Key{}, err
-	}
-	return idtoken.KeyOf(jwk.KeyID, jwk.Key)
 }
