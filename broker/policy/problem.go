@@ -41,4 +41,4 @@ func (p Problems) Error() string {
 
 func list[T ~string](members []T) string { return text.Join(members, ", ") }
 
-func duration(d statement.Seconds) string { return text.DurationInOneUnit(d) }
+func duration(d statement.Seconds) string { return d.TextInOneUnit() }

@@ -3,7 +3,6 @@ package policyfile
 import (
 	"github.com/goccy/go-yaml/ast"
 
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -22,7 +21,7 @@ func (r *reader) archive(n ast.Node) *policy.Archive {
 
 func (y *yamlText) archive(doc *policy.Document) {
 	if a := doc.Archive; a != nil {
-		y.line(0, "archive: {at: %s, keep: %s}", scalar(signed, a.At), text.DurationInOneUnit(a.Keep))
+		y.line(0, "archive: {at: %s, keep: %s}", scalar(signed, a.At), a.Keep.TextInOneUnit())
 	}
 }
 
@@ -35,14 +34,14 @@ func (c *changes) archive() {
 		c.add("archive is removed: brokers stop deleting events; those already deleted exist only in %s", before.At)
 	case before == nil:
 		c.add("a single operator can make brokers delete events older than %s; they then exist only in the archive %s",
-			text.DurationInOneUnit(after.Keep), after.At)
+			after.Keep.TextInOneUnit(), after.At)
 	default:
 		if before.At != after.At {
 			c.add("the archive location is %s%s: copy all its files there first", after.At, was(before.At))
 		}
 		if before.Keep != after.Keep {
-			c.add("a single operator can make brokers delete events older than %s%s", text.DurationInOneUnit(after.Keep),
-				was(text.DurationInOneUnit(before.Keep)))
+			c.add("a single operator can make brokers delete events older than %s%s", after.Keep.TextInOneUnit(),
+				was(before.Keep.TextInOneUnit()))
 		}
 	}
 }

@@ -224,7 +224,7 @@ func (q Query) Approvals() Rule {
 		lines = append(lines, "each approval must come from a different user")
 	}
 	for _, f := range role.Fallback {
-		lines = append(lines, fmt.Sprintf("after %s also %s", text.Duration(f.After), q.approversOf(f.From)))
+		lines = append(lines, fmt.Sprintf("after %s also %s", f.After.Text(), q.approversOf(f.From)))
 	}
 
 	if role.Emergency {
@@ -252,11 +252,11 @@ func (q Query) secondFactor(role policy.Role) Rule {
 			r.CheckedBy = OnlyBrokers
 		case policy.SignInFactor:
 			r.Lines = append(r.Lines, side.does+" requires an SSO login with MFA"+
-				when(f.Fresh > 0, ", at most "+text.Duration(f.Fresh)+" old"))
+				when(f.Fresh > 0, ", at most "+f.Fresh.Text()+" old"))
 		}
 	}
 	if f.Fresh > 0 && usesFactor(role, policy.TOTP) {
-		r.Lines = append(r.Lines, "one TOTP code is valid for "+text.Duration(f.Fresh))
+		r.Lines = append(r.Lines, "one TOTP code is valid for "+f.Fresh.Text())
 	}
 
 	if !q.isPreapproved() {
@@ -294,9 +294,9 @@ func (q Query) budget(role policy.Role) Rule {
 	if role.Budget == (policy.Budget{}) {
 		return Rule{}
 	}
-	r := ruleOf(text.Duration(role.Budget.Time) + " per " + text.Duration(role.Budget.Per))
+	r := ruleOf(role.Budget.Time.Text() + " per " + role.Budget.Per.Text())
 	if used := q.BudgetUsed; used != nil {
-		r.Lines[0] += fmt.Sprintf(", of which %s are used", text.Duration(*used))
+		r.Lines[0] += fmt.Sprintf(", of which %s are used", (*used).Text())
 		r.Stops = when(*used >= role.Budget.Time, fmt.Sprintf("the budget for %s is used up", q.Name))
 	}
 	return r
@@ -328,7 +328,7 @@ func (Query) hook(role policy.Role) Rule {
 func (Query) offline(role policy.Role) Rule {
 	switch role.Offline.Mode {
 	case policy.OfflineGrace:
-		return ruleOf("a host that cannot reach a broker keeps accepting new sessions for " + text.Duration(role.Offline.Grace))
+		return ruleOf("a host that cannot reach a broker keeps accepting new sessions for " + role.Offline.Grace.Text())
 	case policy.OfflineWindow:
 		return ruleOf("a host that cannot reach a broker keeps accepting new sessions until the grant expires")
 	default:

@@ -36,11 +36,11 @@ func (q Query) signIn(role policy.Role) Rule {
 	case s == nil:
 	case s.Machine:
 		r.Lines = append(r.Lines, fmt.Sprintf("a grant expires at most %s after %s issued the token",
-			text.Duration(q.Policy.Machines[q.Person].Lasts), s.Issuer))
+			q.Policy.Machines[q.Person].Lasts.Text(), s.Issuer))
 	default:
 		r.Lines = append(r.Lines, fmt.Sprintf("a grant that depends on an SSO session at %s expires at most %s after "+
 			"the login", s.Issuer,
-			text.Duration(q.Policy.Issuers[s.Issuer].Lasts)))
+			q.Policy.Issuers[s.Issuer].Lasts.Text()))
 	}
 	return r
 }
@@ -51,7 +51,7 @@ func (q Query) lacksSignInFactor(fresh statement.Seconds) string {
 	case s == nil || !s.SecondFactor:
 		return fmt.Sprintf("%s has not logged in with SSO and MFA", q.Person)
 	case fresh > 0 && cmp.Or(q.RequestedAt, statement.TimeOf(q.Now)) > s.At.Add(fresh):
-		return fmt.Sprintf("the SSO login of %s is older than %s", q.Person, text.Duration(fresh))
+		return fmt.Sprintf("the SSO login of %s is older than %s", q.Person, fresh.Text())
 	}
 	return ""
 }

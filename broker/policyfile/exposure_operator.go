@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile/exposure"
 	"pim-ssh/broker/statement"
@@ -73,7 +72,7 @@ func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []st
 
 	delay := doc.Stewards.Delay
 	changes := when(o.ChangesPolicy && !weaker.ChangesPolicy,
-		when(delay != 0, "unless a steward stops it within "+text.Duration(delay)+", ")+
+		when(delay != 0, "unless a steward stops it within "+delay.Text()+", ")+
 			could("", "change the policy alone, and so obtain any access"))
 	if o.ChangesPolicy && delay == 0 {
 		return []string{changes}

@@ -23,7 +23,7 @@ func (r *reader) duration(n ast.Node, what string) statement.Seconds {
 
 // parseDuration parses a positive duration. It refuses zero, which in a signed policy means that the field is not set.
 func parseDuration(written string) (length statement.Seconds, fits bool) {
-	length, fits = text.ParseDuration(written)
+	length, fits = statement.ParseDuration(written)
 	return length, fits && length > 0
 }
 

@@ -7,7 +7,6 @@ import (
 	"filippo.io/age"
 	"github.com/goccy/go-yaml/ast"
 
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -85,7 +84,7 @@ func parseRecipient(s string) (policy.Recipient, error) {
 
 func (y *yamlText) recordings(doc *policy.Document) {
 	if r := doc.Recordings; r != nil {
-		y.line(0, "recordings: {recipients: %s, keep: %s}", flowList(signed, r.Recipients), text.DurationInOneUnit(r.Keep))
+		y.line(0, "recordings: {recipients: %s, keep: %s}", flowList(signed, r.Recipients), r.Keep.TextInOneUnit())
 	}
 }
 
@@ -99,11 +98,11 @@ func (c *changes) recordings() {
 	case after == nil:
 		return
 	case before == nil:
-		c.add("brokers keep recordings for %s, including those of break-glass sessions", text.DurationInOneUnit(after.Keep))
+		c.add("brokers keep recordings for %s, including those of break-glass sessions", after.Keep.TextInOneUnit())
 		before = &policy.Recordings{}
 	case before.Keep != after.Keep:
-		c.add("brokers keep recordings for %s%s%s", text.DurationInOneUnit(after.Keep),
-			was(text.DurationInOneUnit(before.Keep)), when(after.Keep < before.Keep, ": older recordings will be deleted"))
+		c.add("brokers keep recordings for %s%s%s", after.Keep.TextInOneUnit(),
+			was(before.Keep.TextInOneUnit()), when(after.Keep < before.Keep, ": older recordings will be deleted"))
 	}
 
 	removed, added := removedAndAdded(before.Recipients, after.Recipients)

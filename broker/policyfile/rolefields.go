@@ -102,7 +102,7 @@ var roleFields = []roleField{
 		write: func(_ style, r policy.Role) string { return duration(r.Longest) },
 		diff: diffValue("lasts at most %s", "has no maximum duration",
 			func(r policy.Role) string { return duration(r.Longest) }),
-		explain: func(_ Query, r policy.Role) Rule { return ruleOf(text.Duration(r.Longest)) },
+		explain: func(_ Query, r policy.Role) Rule { return ruleOf(r.Longest.Text()) },
 	},
 	{
 		key:      "default",
@@ -111,7 +111,7 @@ var roleFields = []roleField{
 		write:    func(_ style, r policy.Role) string { return duration(r.Default) },
 		diff: diffValue("lasts by default %s", "has no default duration",
 			func(r policy.Role) string { return duration(r.Default) }),
-		explain: func(_ Query, r policy.Role) Rule { return ruleOf(text.Duration(r.Default)) },
+		explain: func(_ Query, r policy.Role) Rule { return ruleOf(r.Default.Text()) },
 	},
 	{
 		key:      "pending",
@@ -121,7 +121,7 @@ var roleFields = []roleField{
 		diff: diffValue("lets a request wait at most %s", "lets no request wait",
 			func(r policy.Role) string { return duration(r.Pending) }),
 		explain: func(_ Query, r policy.Role) Rule {
-			return ruleOf("an unanswered request expires after " + text.Duration(r.Pending))
+			return ruleOf("an unanswered request expires after " + r.Pending.Text())
 		},
 	},
 	{

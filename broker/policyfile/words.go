@@ -8,7 +8,7 @@ import (
 func list[T ~string](members []T) string { return text.Join(members, ", ") }
 
 // duration formats a duration as in policy.yaml, and zero as "".
-func duration(d statement.Seconds) string { return when(d != 0, text.DurationInOneUnit(d)) }
+func duration(d statement.Seconds) string { return when(d != 0, d.TextInOneUnit()) }
 
 // when returns the given string if the condition is true, and otherwise "".
 func when(holds bool, words string) string {

@@ -14,7 +14,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent"
@@ -197,7 +196,7 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 		r.Duration = rule.Default
 	}
 	if r.Duration > rule.Longest {
-		return "--for " + text.Duration(rule.Longest), fmt.Errorf("the role %s can be requested for at most %s", role, text.Duration(rule.Longest))
+		return "--for " + rule.Longest.Text(), fmt.Errorf("the role %s can be requested for at most %s", role, rule.Longest.Text())
 	}
 
 	if s.Stopped != nil {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 )
 
@@ -23,7 +22,7 @@ func (u Unenforced) String() string {
 		what = "did not enforce"
 	}
 	return fmt.Sprintf("%s %s for %s of this period, from %s, so only its own logs show who had access then", u.Host, what,
-		text.Duration(u.Until.Sub(u.From)), u.From)
+		u.Until.Sub(u.From).Text(), u.From)
 }
 
 // DescribeUnenforced returns a line for each of these times.

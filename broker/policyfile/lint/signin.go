@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -116,11 +115,11 @@ func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 		switch {
 		case lasts < role.Longest:
 			l.warn(below(path, "longest"), "can never be reached with %s, which lasts %s: lower longest, or raise lasts", what,
-				text.DurationInOneUnit(lasts))
+				lasts.TextInOneUnit())
 		case waits && !role.NeedsNoApproval() && lasts < role.Pending+role.Longest:
 			l.warn(below(path, "pending"), "is %s, but %s lasts %s, so an approval after more than %s gives a "+
 				"shorter grant or none: lower pending, or raise lasts",
-				text.DurationInOneUnit(role.Pending), what, text.DurationInOneUnit(lasts), text.Duration(lasts-role.Longest))
+				role.Pending.TextInOneUnit(), what, lasts.TextInOneUnit(), (lasts - role.Longest).Text())
 		}
 	}
 

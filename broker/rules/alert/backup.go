@@ -2,7 +2,6 @@ package alert
 
 import (
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
@@ -33,6 +32,6 @@ func (d *Detector) findOverdueBackup() {
 
 	job.Overdue = d.Now
 	raised := d.raise(policy.BackupOverdue, Alert{Next: "on the backup machine: journalctl -u pim-ssh-backup"},
-		"the backup job has not completed a run in the last %s", text.Duration(limit))
+		"the backup job has not completed a run in the last %s", limit.Text())
 	d.replaceReminder(raised)
 }

@@ -6,7 +6,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
@@ -61,7 +60,7 @@ func (d *Detector) findSilentHosts() {
 	slices.Sort(silent)
 	if len(silent) > 0 {
 		d.raise(policy.HostSilent, Alert{Next: "pim-ssh host list"}, "%d of %d hosts have not reported for %s: %s",
-			len(silent), len(d.Hosts), text.Duration(limit), summary.Some(silent, ", "))
+			len(silent), len(d.Hosts), limit.Text(), summary.Some(silent, ", "))
 	}
 }
 
@@ -83,7 +82,7 @@ func (d *Detector) findUnusedRoles() {
 		slices.Sort(idle)
 		if len(idle) > 0 {
 			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh access eligibility list " + string(role)},
-				"%s was not used for %s by %d of %d eligible users: %s%s", role, text.Duration(limit), len(idle),
+				"%s was not used for %s by %d of %d eligible users: %s%s", role, limit.Text(), len(idle),
 				len(d.doc.EligiblePeople(role, d.Now)), summary.Some(idle, ", "), d.notReviewed(role))
 		}
 	}

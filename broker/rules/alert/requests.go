@@ -7,7 +7,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/event"
@@ -215,7 +214,7 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		return
 	}
 	d.occurred(rule, about, "access was granted without approval: %s has %s on %s for %s", g.Person, g.Role,
-		hosts, text.Duration(g.Until.Sub(g.From)))
+		hosts, g.Until.Sub(g.From).Text())
 }
 
 // learn adds a grant's hour and network to the user's baseline, the record of their usual behaviour.

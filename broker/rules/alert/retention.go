@@ -1,7 +1,6 @@
 package alert
 
 import (
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
@@ -21,7 +20,7 @@ func (d *Detector) observeKeepRecordings(next *policy.Document, stewards []state
 			"pim-ssh policy propose"}
 		d.occurred(policy.RecordingsShortened, about,
 			"policy revision %d keeps recordings for %s instead of %s: brokers will delete older recordings from %s",
-			next.Revision, text.DurationInOneUnit(keep), text.DurationInOneUnit(d.Keep),
+			next.Revision, keep.TextInOneUnit(), d.Keep.TextInOneUnit(),
 			d.Now.Add(policy.ShorterKeepDelay))
 	}
 	d.Keep = next.Recordings.Keep
@@ -41,7 +40,7 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 		was := "forever"
 		from := "immediately"
 		if before.Archive != nil {
-			was = text.DurationInOneUnit(before.Archive.Keep)
+			was = before.Archive.Keep.TextInOneUnit()
 		}
 		if d.Rules >= feature.RetentionDelay {
 			from = "from " + d.Now.Add(policy.ShorterKeepDelay).String()
@@ -50,7 +49,7 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 			"pim-ssh policy propose"}
 		d.occurred(policy.RecordingsShortened, about,
 			"policy revision %d keeps the audit log for %s instead of %s: an operator can make brokers drop older events %s",
-			next.Revision, text.DurationInOneUnit(keep), was, from)
+			next.Revision, keep.TextInOneUnit(), was, from)
 	}
 
 	was := Setting(before, policy.RecordingsShortened)

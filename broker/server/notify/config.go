@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"pim-ssh/broker/lib/bounded"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 )
 
@@ -116,7 +115,7 @@ func (a Destination) route(dir credentials) (r route, err error) {
 	if r.schedule, err = newSchedule(a.Digest, a.Quiet); err != nil {
 		return r, err
 	}
-	giveUp, ok := text.ParseDuration(cmp.Or(a.GiveUp, "24h"))
+	giveUp, ok := statement.ParseDuration(cmp.Or(a.GiveUp, "24h"))
 	if !ok || giveUp == 0 || giveUp > 366*statement.Day {
 		return r, fmt.Errorf("invalid give_up %q: expected a duration such as 90m or 2d, at most 366d", a.GiveUp)
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/rules/event"
@@ -105,7 +104,7 @@ func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback p
 	row.At = filed.created.Add(fallback.After)
 	row.ID = fmt.Sprintf("%d-after-%d", row.Index, fallback.After)
 	row.Happened = row.At
-	row.What = fmt.Sprintf("has waited %s for %s; %s can now approve or deny it", text.Duration(fallback.After),
+	row.What = fmt.Sprintf("has waited %s for %s; %s can now approve or deny it", fallback.After.Text(),
 		row.Role, summary.Some(standIns, ", "))
 	m := q.newMessage(row, q.read, q.deployment())
 	m.circumstances = filed.circumstances

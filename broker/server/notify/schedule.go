@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 )
 
@@ -21,7 +20,7 @@ type schedule struct {
 const day = 24 * time.Hour
 
 func newSchedule(digest, quiet string) (s schedule, err error) {
-	interval, ok := text.ParseDuration(cmp.Or(digest, "0s"))
+	interval, ok := statement.ParseDuration(cmp.Or(digest, "0s"))
 	if !ok || interval > statement.Day {
 		return s, fmt.Errorf("invalid digest %q: expected a duration such as 15m, at most 24h", digest)
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 )
@@ -73,10 +72,10 @@ func (m message) title() string {
 	case topic == alerts:
 		return m.alertTitle(cmp.Or(string(m.Person), hosts, string(m.Role)))
 	case m.Kind == kindFallback:
-		return fmt.Sprintf("%s is still waiting for %s for %s; %s can now approve or deny it", m.Person, access, text.Duration(m.Duration),
+		return fmt.Sprintf("%s is still waiting for %s for %s; %s can now approve or deny it", m.Person, access, m.Duration.Text(),
 			summary.Some(m.standIns, ", "))
 	case topic == requests:
-		return fmt.Sprintf("%s requests %s for %s", m.Actor, access, text.Duration(m.Duration))
+		return fmt.Sprintf("%s requests %s for %s", m.Actor, access, m.Duration.Text())
 	case m.passkey != "" && m.Kind == "StatementRefused":
 		return fmt.Sprintf("the brokers refused a message signed by a passkey of %s", m.Actor)
 	case m.passkey != "":

@@ -8,7 +8,6 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 )
 
@@ -145,7 +144,7 @@ func (k Kit) steps() []string {
 		[]string{"  2  Log in. Each custodian types their passphrase or touches their key:"},
 		typedLine(k.line("ssh -F ssh_config")+" "+string(k.Hosts[0].Name)),
 		[]string{
-			"  3  Become root and fix the problem. Exit twice to log out. Time limit: " + text.Duration(k.Longest) + ".",
+			"  3  Become root and fix the problem. Exit twice to log out. Time limit: " + k.Longest.Text() + ".",
 			"\tsudo -i",
 			"  4  Delete the copies of the keys:", "\trm -r ~/bg",
 		})

@@ -14,7 +14,7 @@ const durationHint = "write it like 1h, 90m, 1h30m or 2d"
 
 // ParseDuration parses a duration such as "1h", "1h30m" or "2d". It must be between 1s and 366d.
 func ParseDuration(typed string) (statement.Seconds, error) {
-	d, ok := text.ParseDuration(typed)
+	d, ok := statement.ParseDuration(typed)
 	switch {
 	case !ok:
 		return 0, Usage(durationHint, "%q is not a duration", typed)
@@ -69,7 +69,7 @@ func readTime(typed string, now time.Time, use TimeUse) (at time.Time, isDay, ok
 	if use == Past && !strings.HasPrefix(typed, "+") {
 		step = -1
 	}
-	if d, ok := text.ParseDuration(strings.TrimPrefix(typed, "+")); ok {
+	if d, ok := statement.ParseDuration(strings.TrimPrefix(typed, "+")); ok {
 		at = statement.TimeOf(now).Add(statement.Seconds(step) * d).Std().UTC()
 		if use == End && d%statement.Day == 0 { // repeating the command on the same day then makes the same change
 			return at.Truncate(24 * time.Hour), true, d > 0

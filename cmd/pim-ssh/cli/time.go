@@ -25,7 +25,7 @@ func RoughDuration(d statement.Seconds) string {
 	case d >= 3600:
 		d -= d % 60
 	}
-	return text.Duration(d)
+	return d.Text()
 }
 
 // Ago formats how long before now t was, such as "3m ago".

@@ -6,7 +6,6 @@ import (
 	"time"
 	_ "time/tzdata"
 
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -123,8 +122,8 @@ func FuzzParseTime(f *testing.F) {
 
 func TestDurationsRoundTrip(t *testing.T) {
 	for _, d := range []statement.Seconds{1, 59, 60, 3600, 3661, 5400, 86400, 93784, 7 * statement.Day} {
-		if got, err := cli.ParseDuration(text.Duration(d)); err != nil || got != d {
-			t.Errorf("span(%d) = %q reads back as %d, %v", d, text.Duration(d), got, err)
+		if got, err := cli.ParseDuration(d.Text()); err != nil || got != d {
+			t.Errorf("span(%d) = %q reads back as %d, %v", d, d.Text(), got, err)
 		}
 	}
 }

@@ -229,7 +229,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 
 	hint := "pim-ssh roles"
 	if role != "" {
-		hint = fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", role, host.Token.Name, text.Duration(c.Policy().Roles[role].Default))
+		hint = fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", role, host.Token.Name, c.Policy().Roles[role].Default.Text())
 	} else if limited := roleFor(c, host, account, true); limited != "" {
 		hint = rolehint.Run(account, host.Token.Name, limited)
 	}

@@ -36,7 +36,7 @@ func (v *listView) end(s state) error {
 
 	lasted := ""
 	if h.Until != 0 {
-		lasted = text.Duration(max(0, h.Until.Sub(h.Began)))
+		lasted = max(0, h.Until.Sub(h.Began)).Text()
 	}
 	account := term.Cell{Text: string(h.Account)}
 	if h.Account == "root" {

@@ -474,14 +474,14 @@ func printSigned(env *cli.Env, r Revision, path string, complete bool, announced
 		env.Term.Info("the deployment ID is %s; start the deployment with: pim-brokerd bootstrap %s", r.proof.Hash(), path)
 	case announced != nil && len(announced.Stewards) > 0:
 		env.Term.Info("it takes effect %s after it is published, unless a steward stops it; nobody should join with this "+
-			"file before then", text.DurationInOneUnit(announced.Delay))
+			"file before then", announced.Delay.TextInOneUnit())
 		env.Term.Info("to skip the delay, have %s sign it too: pim-ssh policy sign %s --custodian NAME --key FILE",
 			text.Count(r.before.Current().Breakglass.Needed-len(have.Custodians), "more custodian"), path)
 		env.Term.Info("publish it with: pim-ssh policy propose %s", path)
 	case announced != nil:
 		env.Term.Info("custodians %s signed it instead of the stewards: it takes effect %s after the brokers receive "+
 			"it, unless the stewards sign another revision",
-			cli.List(announced.By), text.DurationInOneUnit(announced.Delay))
+			cli.List(announced.By), announced.Delay.TextInOneUnit())
 		env.Term.Info("send it to the brokers with: pim-ssh policy propose %s", path)
 		env.Term.Info("once it is in effect, the new stewards join with: pim-ssh login %s --no-sso", path)
 	default:

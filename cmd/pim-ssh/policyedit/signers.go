@@ -143,7 +143,7 @@ func (r Revision) printMissing(env *cli.Env, have policy.Signatures, path string
 		len(have.Custodians), needed)
 	if have.Needed == 0 {
 		env.Term.Info("it takes effect once %s signed, or %s after %d custodians have signed instead",
-			countHave(have.Threshold, "steward"), text.DurationInOneUnit(doc.Breakglass.Delay), needed)
+			countHave(have.Threshold, "steward"), doc.Breakglass.Delay.TextInOneUnit(), needed)
 	}
 
 	stewards := lists.Without(doc.Stewards.People, have.Stewards...)

@@ -2,7 +2,6 @@ package policyedit
 
 import (
 	"pim-ssh/broker"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -23,12 +22,12 @@ func (r Revision) waits() bool {
 func (r Revision) timing(asCustodian bool) []string {
 	before := r.before.Current()
 	have, _ := r.signatures() // Ignore the error: callers already refuse invalid signatures.
-	delay := text.DurationInOneUnit(before.Stewards.Delay)
+	delay := before.Stewards.Delay.TextInOneUnit()
 	switch {
 	case before.Stewards.Delay == 0:
 		return nil
 	case asCustodian && have.Needed == 0 && len(have.Stewards) < have.Threshold:
-		return []string{text.DurationInOneUnit(before.Breakglass.Delay) + " after it is published, if custodians sign instead of the stewards",
+		return []string{before.Breakglass.Delay.TextInOneUnit() + " after it is published, if custodians sign instead of the stewards",
 			"as soon as it is published, if both sign"}
 	case asCustodian && r.waits():
 		return []string{"without the delay of " + delay + ", once enough custodians have signed", "no steward can stop it then"}
@@ -50,7 +49,7 @@ func checkTiming(c *cli.Connection, r Revision) error {
 			"will wait again", a.Revision, cli.List(a.Stewards))
 	case r.waits() && r.doc.Expires <= from:
 		return cli.Invalid("write a longer expires in policy.yaml", "revision %d would expire before its delay of %s ends",
-			r.doc.Revision, text.DurationInOneUnit(before.Stewards.Delay))
+			r.doc.Revision, before.Stewards.Delay.TextInOneUnit())
 	case r.waits() && before.Expires < from:
 		c.Term.Warn("warning: the current policy expires at %s, before this revision can take effect, and nobody can get "+
 			"access in between; first run pim-ssh policy renew, which does not wait", c.Instant(before.Expires))
@@ -77,7 +76,7 @@ func checkNoOtherWaits(c *cli.Connection, r Revision) error {
 func explainAnnounced(c *cli.Connection) {
 	a := c.Announced()
 	if len(a.Stewards) == 0 {
-		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", a.Revision, text.DurationInOneUnit(a.Delay))
+		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", a.Revision, a.Delay.TextInOneUnit())
 		return
 	}
 	c.Term.Info("revision %d is waiting, and takes effect %s", a.Revision, c.Time(a.From))

@@ -270,7 +270,7 @@ func checkBackups(ctx context.Context, c *cli.Connection) Result {
 			return present("a broker reports that the backup job completed a run at %s", c.Instant(user.LastBackup))
 		}
 	}
-	return missing("the backup job has not completed a run in the last %s", text.Duration(limit)).
+	return missing("the backup job has not completed a run in the last %s", limit.Text()).
 		runAt("as root on the backup machine", "systemctl start pim-ssh-backup")
 }
 
@@ -362,7 +362,7 @@ func checkAdminRoles(_ context.Context, c *cli.Connection) Result {
 
 func checkDelay(_ context.Context, c *cli.Connection) Result {
 	if delay := c.Policy().Stewards.Delay; delay > 0 {
-		return present("revisions wait for %s, and any steward can stop them", text.DurationInOneUnit(delay))
+		return present("revisions wait for %s, and any steward can stop them", delay.TextInOneUnit())
 	}
 	return present("none, and none is required; revisions take effect immediately")
 }

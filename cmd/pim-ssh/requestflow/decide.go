@@ -165,7 +165,7 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 			return decision, err
 		}
 		if decision.Duration > r.Duration {
-			asked := text.Duration(r.Duration)
+			asked := r.Duration.Text()
 			return decision, cli.Usage("--for "+asked, "the request is for %s; you can approve that duration or a shorter one", asked)
 		}
 	}
@@ -253,7 +253,7 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 	} else if len(hosts) == 0 {
 		where = "every current and future host with " + cli.Scope(nil, r.Labels)
 	}
-	return fmt.Sprintf("approve %s on %s for %s to %s?", what, where, text.Duration(duration), r.Person)
+	return fmt.Sprintf("approve %s on %s for %s to %s?", what, where, duration.Text(), r.Person)
 }
 
 // explainFailedDecision says who decided the request while this user was reading it, if anyone did.

@@ -180,7 +180,7 @@ func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duratio
 	if how == statement.Revoke {
 		command = "revoke"
 	}
-	again := fmt.Sprintf("pim-ssh %s %s --wait %s", command, id, text.Duration(statement.Seconds(timeout/time.Second)))
+	again := fmt.Sprintf("pim-ssh %s %s --wait %s", command, id, statement.Seconds(timeout/time.Second).Text())
 	return &broker.Error{Msg: warning, Err: errors.Join(ErrUnconfirmed, &cli.TimedOut{Hint: again})}
 }
 

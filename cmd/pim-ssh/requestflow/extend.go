@@ -108,7 +108,7 @@ func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request
 		isSameAccess := g.Person == r.Person && g.Role == r.Role && mayShareHost(g.Hosts, r.Hosts)
 		if g.ID != r.GrantID() && isRunning && isSameAccess && r.At <= g.Until {
 			c.Term.Warn("you already have %s until %s, and its sessions end then, even with a new grant; to keep them open: "+
-				"pim-ssh extend %s --for %s --why …", g.Role, c.Instant(g.Until), cli.ShortID(g.ID), text.Duration(r.Duration))
+				"pim-ssh extend %s --for %s --why …", g.Role, c.Instant(g.Until), cli.ShortID(g.ID), r.Duration.Text())
 			return
 		}
 	}

@@ -266,7 +266,7 @@ func requestItem(r client.Request, now statement.Time) InboxItem {
 		Key: string(r.ID()), json: newRequestJSON(r, now), at: r.Created, tone: roleCell(r).Tone,
 		reason: r.Reason, notes: notes,
 		Row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
-			text.Duration(r.Duration), cli.Ago(r.Created, now),
+			r.Duration.Text(), cli.Ago(r.Created, now),
 			strings.Join(append(slices.Clone(notes), listedReason(r)), ": ")},
 		Next: "to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …",
 	}

@@ -10,7 +10,6 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/rolehint"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
@@ -86,8 +85,8 @@ func CheckLimits(c *cli.Connection, body statement.Request, hosts map[statement.
 	}
 	switch length := utf8.RuneCountInString(body.Reason); {
 	case body.Duration > role.Longest:
-		return cli.Usage("--for "+text.Duration(role.Longest), "%s allows at most %s; you requested %s", body.Role,
-			text.Duration(role.Longest), text.Duration(body.Duration))
+		return cli.Usage("--for "+role.Longest.Text(), "%s allows at most %s; you requested %s", body.Role,
+			role.Longest.Text(), body.Duration.Text())
 	case length < role.ReasonLeast:
 		return cli.Usage(again+" --why \"…\"", "%s requires a reason of at least %d characters; yours has %d", body.Role,
 			role.ReasonLeast, length)
@@ -159,10 +158,10 @@ func checkBudget(ctx context.Context, c *cli.Connection, body statement.Request)
 	hint := "pim-ssh explain " + string(body.Role)
 	if left > 0 {
 		hint = fmt.Sprintf("pim-ssh request %s --for %s --why \"…\"", cli.RoleAndScope(body.Role, body.Hosts, body.Labels),
-			text.Duration(left))
+			left.Text())
 	}
-	return cli.Denied(hint, "your budget for %s has %s left of %s per %s; you requested %s", body.Role, text.Duration(left),
-		text.Duration(budget.Time), text.Duration(budget.Per), text.Duration(body.Duration))
+	return cli.Denied(hint, "your budget for %s has %s left of %s per %s; you requested %s", body.Role, left.Text(),
+		budget.Time.Text(), budget.Per.Text(), body.Duration.Text())
 }
 
 // BudgetOf returns the user's time budget for a role and how much is used, or nil if the role has no budget.

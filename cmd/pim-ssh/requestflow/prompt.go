@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/openssh"
@@ -119,7 +118,7 @@ func promptForDetails(ctx context.Context, c *cli.Connection, body statement.Req
 	}
 
 	for utf8.RuneCountInString(body.Reason) < max(role.ReasonLeast, 1) {
-		body.Reason, err = askFor(ctx, c, "To request %s for %s, enter %s", shortSubject(body), text.Duration(body.Duration), reason)
+		body.Reason, err = askFor(ctx, c, "To request %s for %s, enter %s", shortSubject(body), body.Duration.Text(), reason)
 		if err != nil {
 			return body, err
 		}

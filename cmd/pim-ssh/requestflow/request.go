@@ -271,7 +271,7 @@ func resume(ctx context.Context, c *cli.Connection, r client.Request, flags Requ
 		r.Needs = nil
 	}
 	c.Term.Info("you made the same request %s ago, for %s; it %s",
-		cli.RoughDuration(c.Clock().Sub(r.Created)), text.Duration(r.Duration), outcome)
+		cli.RoughDuration(c.Clock().Sub(r.Created)), r.Duration.Text(), outcome)
 	timeout, err := flags.remainingWait(c, r)
 	if err != nil {
 		return err
@@ -298,13 +298,13 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	}
 
 	if c.Term.Short() {
-		line := fmt.Sprintf("%s: requested %s for %s", cli.ShortID(r.ID()), shortSubject(r.Request), text.Duration(r.Duration))
+		line := fmt.Sprintf("%s: requested %s for %s", cli.ShortID(r.ID()), shortSubject(r.Request), r.Duration.Text())
 		if len(r.Needs) > 0 {
 			line += "; waiting for " + requestview.NeedsText(r.Needs)
 		}
 		c.Term.Info("%s", line)
 	}
-	c.Term.Detail("%s on %s for %s", r.Role, cli.Scope(r.Hosts, r.Labels), text.Duration(r.Duration))
+	c.Term.Detail("%s on %s for %s", r.Role, cli.Scope(r.Hosts, r.Labels), r.Duration.Text())
 
 	if recorded := policyfile.Recorded(r.Under.Roles[r.Role].Record); recorded != "" {
 		c.Term.Info("%s", recorded)
@@ -523,5 +523,5 @@ func RequestCommandLine(r client.Request) string {
 	if r.IsCommand() {
 		return rolehint.Run(r.Command.Account, r.Hosts[0], r.Role)
 	}
-	return fmt.Sprintf("pim-ssh request %s --for %s --why …", cli.RoleAndScope(r.Role, r.Hosts, r.Labels), text.Duration(r.Duration))
+	return fmt.Sprintf("pim-ssh request %s --for %s --why …", cli.RoleAndScope(r.Role, r.Hosts, r.Labels), r.Duration.Text())
 }

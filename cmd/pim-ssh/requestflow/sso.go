@@ -117,7 +117,7 @@ func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayA
 	}
 
 	c.Term.Warn("the grant will be shortened: the SSO session of %s expires at %s, so it can last at most %s instead of %s", s.Person,
-		c.Instant(s.Until), cli.RoughDuration(s.Until.Sub(from)), text.Duration(r.Duration))
+		c.Instant(s.Until), cli.RoughDuration(s.Until.Sub(from)), r.Duration.Text())
 	if s.Machine || now.Sub(s.At) < worthSigningIn {
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -42,7 +41,7 @@ func SubmitForm(ctx context.Context, c *cli.Connection, wish RequestForm, consen
 	}
 
 	question := fmt.Sprintf("request %s on %s for %s?", body.Role, cli.ShortScope(body.Hosts, body.Labels),
-		text.Duration(body.Duration))
+		body.Duration.Text())
 	if err := consent(ctx, requestview.DraftCard(ctx, c, body), question); err != nil {
 		return filed, err
 	}

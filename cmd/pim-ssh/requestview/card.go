@@ -8,7 +8,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
@@ -105,10 +104,10 @@ func expiresText(c *cli.Connection, r client.Request) []string {
 
 func durationText(r client.Request, role policy.Role) string {
 	if role.Longest > 0 && r.Duration > role.Longest {
-		return fmt.Sprintf("%s (the role's maximum; %s was requested)", text.Duration(role.Longest),
-			text.Duration(r.Duration))
+		return fmt.Sprintf("%s (the role's maximum; %s was requested)", role.Longest.Text(),
+			r.Duration.Text())
 	}
-	return text.Duration(r.Duration)
+	return r.Duration.Text()
 }
 
 // startText says when a scheduled request would start and end. It returns nil for a request that starts at once.
@@ -170,7 +169,7 @@ func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.F
 	lines := append([]string{fmt.Sprintf("%s, %s", d.Person, c.Time(d.Created))}, touchText(d.Signer)...)
 	lines = append(lines, cli.NonEmpty(ProviderOnlyText(d.SignedIn))...)
 	if d.Duration > 0 {
-		lines = append(lines, "for at most "+text.Duration(d.Duration))
+		lines = append(lines, "for at most "+d.Duration.Text())
 	}
 	if d.Hosts != nil {
 		lines = append(lines, "only on "+cli.List(d.Hosts))
@@ -281,5 +280,5 @@ func IsOpen(r client.Request, now statement.Time) bool {
 
 // ExtendCommandLine is the command that asks for more time.
 func ExtendCommandLine(r client.Request) string {
-	return fmt.Sprintf("pim-ssh extend %s --for %s --why …", cli.ShortID(r.GrantID()), text.Duration(r.Duration))
+	return fmt.Sprintf("pim-ssh extend %s --for %s --why …", cli.ShortID(r.GrantID()), r.Duration.Text())
 }

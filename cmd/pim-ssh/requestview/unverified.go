@@ -61,8 +61,8 @@ func (w UnverifiedJSON) lines(r client.Request, role policy.Role) []string {
 	}
 	if w.Budget != nil {
 		lines = append(lines, fmt.Sprintf("budget: %s of %s per %s used; this request would add %s",
-			text.Duration(w.Budget.Used),
-			text.Duration(w.Budget.Time), text.Duration(w.Budget.Per), text.Duration(r.Duration)))
+			w.Budget.Used.Text(),
+			w.Budget.Time.Text(), w.Budget.Per.Text(), r.Duration.Text()))
 	}
 
 	if w.Hook != "" && role.Hook == nil {

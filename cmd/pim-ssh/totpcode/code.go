@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -40,7 +39,7 @@ func promptForCode(ctx context.Context, c *cli.Connection, typed string, role st
 	fresh := c.Policy().Roles[role].Factors.Fresh // how long a user needs no new TOTP code after entering one
 	prompt := string(role) + " requires a TOTP code from your authenticator app, or a recovery code"
 	if fresh > 0 {
-		prompt += " (or press Enter if you entered one in the last " + text.Duration(fresh) + ")"
+		prompt += " (or press Enter if you entered one in the last " + fresh.Text() + ")"
 	}
 
 	answer, err := c.Term.Ask(ctx, prompt)

@@ -5,7 +5,7 @@ package trusted
 var proofBoundaries = []claim{{
 	[]string{"broker/protocol/refusal/codes.go", "broker/protocol/refusal.Reason.*", "broker/protocol/refusal.Kind.HTTPStatus",
 		"broker/policy/problem.go", "broker/statement.Restore.DespiteText", "broker/lib/text/display.go",
-		"broker/lib/text/duration.go", "broker/lib/text/nearest.go", "broker/lib/text/shell.go", "broker/lib/yamlfile/locate.go",
+		"broker/statement/duration.go", "broker/lib/text/nearest.go", "broker/lib/text/shell.go", "broker/lib/yamlfile/locate.go",
 		"broker/lib/yamlfile/pasted.go"},
 	"they word a message or a refusal, and do not decide whether there is one",
 }, {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
@@ -72,7 +71,7 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags session
 
 	limit := ""
 	if k.Longest > 0 {
-		limit = ". The session is limited to " + text.Duration(k.Longest)
+		limit = ". The session is limited to " + k.Longest.Text()
 	}
 	env.Term.Info("using the keys of %s to log in to %s. To become root, run: sudo -i%s", cli.List(a.chosen()), k.Hosts[0].Name, limit)
 

@@ -16,7 +16,6 @@ import (
 	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/bounded"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
@@ -185,7 +184,7 @@ func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.
 		return cli.Denied(r.cosignHint(), "policy revision %d does not take effect until %s", announced.Revision, r.Time(announced.From))
 	case announced.Revision == r.Chain().Ref().Revision:
 		r.Term.Warn("hosts that do not have policy revision %d yet accept it only %s after their last contact with a broker",
-			announced.Revision, text.DurationInOneUnit(before.Stewards.Delay))
+			announced.Revision, before.Stewards.Delay.TextInOneUnit())
 	}
 	return nil
 }

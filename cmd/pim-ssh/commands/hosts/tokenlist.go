@@ -130,7 +130,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 			"pim-ssh host label HOST KEY=VALUE", flags.from, summary.Some(otherLabels, ", "))
 	}
 	env.Term.Info("created %s, valid for %s; hosts skipped because they are enrolled or have a token: %d",
-		text.Count(len(needed), "new token"), text.Duration(life), len(bodies)-len(needed))
+		text.Count(len(needed), "new token"), life.Text(), len(bodies)-len(needed))
 	return nil
 }
 

@@ -16,7 +16,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/browser"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -151,7 +150,7 @@ func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, addre
 		case <-late.C:
 			return nil, broker.Refusef(broker.Expired,
 				"pim-ssh login; if the identity provider rejected the redirect URI, ask its administrator to register "+back.address(),
-				"the browser did not return from %s within %s", f.Name, text.Duration(timeout))
+				"the browser did not return from %s within %s", f.Name, timeout.Text())
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}

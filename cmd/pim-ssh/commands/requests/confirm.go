@@ -10,7 +10,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -170,15 +169,15 @@ func isOwnAccount(person statement.Person, own, named statement.Account) bool {
 // --for that is longer than that command asked for.
 func (r hostRequest) defaults(flags requestflow.RequestFlags) (requestflow.RequestFlags, error) {
 	most := r.Asked.Duration
-	flags.Duration = cmp.Or(flags.Duration, text.Duration(most))
+	flags.Duration = cmp.Or(flags.Duration, most.Text())
 	duration, err := cli.ParseDuration(flags.Duration)
 	if err != nil {
 		return flags, err
 	}
 	if duration > most {
-		return flags, cli.Usage("--for "+text.Duration(most), "the command requested %s on %s; you can confirm that "+
+		return flags, cli.Usage("--for "+most.Text(), "the command requested %s on %s; you can confirm that "+
 			"duration or a shorter one",
-			text.Duration(most), r.Host)
+			most.Text(), r.Host)
 	}
 	flags.Reason = cmp.Or(flags.Reason, r.Why)
 	return flags, nil

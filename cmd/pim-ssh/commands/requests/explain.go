@@ -204,7 +204,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who explai
 	if !strings.Contains(what, "@") && role.Admin == "" {
 		asked += "@HOST"
 	}
-	next := fmt.Sprintf("pim-ssh request %s --for %s --why \"…\"", asked, text.Duration(role.Default))
+	next := fmt.Sprintf("pim-ssh request %s --for %s --why \"…\"", asked, role.Default.Text())
 	if role.Ticket != "" {
 		next += " --ticket T"
 	}
@@ -521,7 +521,7 @@ func explainHost(c *cli.Connection, name statement.HostName, who explainedUser,
 			e.Next = append(e.Next, rolehint.Run(q.Role().Accounts[0], name, q.Name))
 		default:
 			e.Next = append(e.Next, fmt.Sprintf("pim-ssh request %s@%s --for %s --why \"…\"", role, name,
-				text.Duration(q.Role().Default)))
+				q.Role().Default.Text()))
 		}
 	}
 	return e

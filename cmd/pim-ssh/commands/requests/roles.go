@@ -12,7 +12,6 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
@@ -222,7 +221,7 @@ func roleRow(c *cli.Connection, r roleJSON, listsHosts bool) []term.Cell {
 		hosts = policyfile.ShortSelector(role.Hosts)
 	}
 	return []term.Cell{
-		{Text: string(r.Role), Tone: tone}, {Text: hosts}, {Text: text.Duration(r.Longest)},
+		{Text: string(r.Role), Tone: tone}, {Text: hosts}, {Text: r.Longest.Text()},
 		{Text: requestview.ShortApprovals(c.Policy(), r.Role, c.Person())}, {Text: strings.Join(r.extras(c), "; ")},
 		{Text: strings.Join(policyfile.Gives(role), "; "), Tone: tone},
 	}
@@ -246,8 +245,8 @@ func (r roleJSON) extras(c *cli.Connection) []string {
 		parts = append(parts, "ticket")
 	}
 	if r.Budget != nil {
-		parts = append(parts, fmt.Sprintf("%s of %s per %s used", text.Duration(r.Budget.Used),
-			text.Duration(r.Budget.Time), text.Duration(r.Budget.Per)))
+		parts = append(parts, fmt.Sprintf("%s of %s per %s used", r.Budget.Used.Text(),
+			r.Budget.Time.Text(), r.Budget.Per.Text()))
 	}
 	if r.Hours != nil {
 		parts = append(parts, r.Hours.String())
@@ -256,7 +255,7 @@ func (r roleJSON) extras(c *cli.Connection) []string {
 		parts = append(parts, "some networks")
 	}
 	if len(r.Fallback) > 0 {
-		parts = append(parts, "fallback after "+text.Duration(r.Fallback[0].After))
+		parts = append(parts, "fallback after "+r.Fallback[0].After.Text())
 	}
 	if r.Record != policy.RecordNone {
 		parts = append(parts, "recorded")

@@ -17,7 +17,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/pam/module/wire"
@@ -110,7 +109,7 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 	code, role, _ := strings.Cut(answer.Text, " ")
 	life := time.Duration(answer.Seconds) * time.Second
 	env.Term.Warn("the role %s allows this; to request the whole role,\nrun this on your workstation within %s: pim-ssh confirm %s", role,
-		text.Duration(statement.Seconds(answer.Seconds)), statement.AskCode(code).Display())
+		statement.Seconds(answer.Seconds).Text(), statement.AskCode(code).Display())
 	env.Term.Info("waiting …")
 	question.Code = code
 	return askUntilAllowed(ctx, env, question, time.After(life))

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"pim-ssh/broker/auditor/reader"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
@@ -54,7 +53,7 @@ func describeKeys(ctx context.Context, c *cli.Connection, d userview.Description
 		if err == nil && used[key] != 0 {
 			lines = append(lines, "  last used "+c.Time(used[key]))
 		} else if err == nil {
-			lines = append(lines, "  no use found in "+text.Duration(usePeriod))
+			lines = append(lines, "  no use found in "+usePeriod.Text())
 		}
 	}
 	if err != nil {

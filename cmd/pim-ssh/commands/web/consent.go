@@ -8,7 +8,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -84,7 +83,7 @@ func (s *server) confirm(ctx context.Context, card term.Card, question string, t
 	case s.env.Clock().Sub(asked).Std() > answerWithin:
 		return broker.Refusef(broker.Expired, "", "nothing was signed: the prompt expired because it was not "+
 			"answered within %s",
-			text.Duration(statement.Seconds(answerWithin.Seconds())))
+			statement.Seconds(answerWithin.Seconds()).Text())
 	}
 	return nil
 }

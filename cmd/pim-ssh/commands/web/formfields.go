@@ -4,7 +4,6 @@ import (
 	"net/url"
 
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -22,7 +21,7 @@ type termsForm struct {
 func newTermsForm(role policy.Role, typed url.Values) termsForm {
 	chosen := typed.Get("for")
 	if d, err := cli.ParseDuration(chosen); err != nil || d > role.Longest {
-		chosen = text.Duration(role.Default)
+		chosen = role.Default.Text()
 	}
 	return termsForm{role, durationChoices(role.Longest, chosen, role.Default, role.Longest), newCodeField(role, role.Factors.Ask), typed}
 }
@@ -40,7 +39,7 @@ func durationChoices(longest statement.Seconds, chosen string, more ...statement
 	all := append([]statement.Seconds{before, 5 * minute, 15 * minute, 30 * minute, hour, 2 * hour, 4 * hour, 8 * hour, 24 * hour}, more...)
 	for _, d := range lists.SortedSet(all) {
 		if 0 < d && d <= longest {
-			choices = append(choices, durationChoice{text.Duration(d), requestview.DurationWords(d), d == before})
+			choices = append(choices, durationChoice{d.Text(), requestview.DurationWords(d), d == before})
 		}
 	}
 	return choices
@@ -57,7 +56,7 @@ type codeField struct {
 func newCodeField(role policy.Role, factor policy.FactorKind) codeField {
 	field := codeField{Wanted: factor == policy.TOTP}
 	if role.Factors.Fresh > 0 {
-		field.Fresh = text.Duration(role.Factors.Fresh)
+		field.Fresh = role.Factors.Fresh.Text()
 	}
 	return field
 }

@@ -10,7 +10,6 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestflow"
@@ -109,7 +108,7 @@ func againLink(c *cli.Connection, r client.Request) string {
 		return ""
 	}
 	return "ask?" + url.Values{"role": {string(r.Role)}, "hosts": {cmp.Or(cli.List(r.Hosts), cli.Labels(r.Labels))},
-		"for": {text.Duration(r.Duration)}, "why": {r.Reason}, "ticket": {r.Ticket}}.Encode()
+		"for": {r.Duration.Text()}, "why": {r.Reason}, "ticket": {r.Ticket}}.Encode()
 }
 
 // findShown returns the request that a form refers to. It fails if the request or policy changed after the page was

@@ -89,7 +89,7 @@ func grantFields(g client.EarlierGrant) []term.Field {
 }
 
 func terms(g client.EarlierGrant) string {
-	length := text.Duration(max(0, g.Until.Sub(g.From)))
+	length := max(0, g.Until.Sub(g.From)).Text()
 	if g.Command != "" {
 		length = "one command"
 	}

@@ -99,7 +99,7 @@ func (p *period) render(to io.Writer, head statement.LogHead) error {
 	}
 
 	t, err := template.New("").Funcs(template.FuncMap{
-		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
+		"span": statement.Seconds.Text, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
 		"date": date, "count": text.Count, "about": roughly, "brief": brief, "ending": ending,
 		"some": some[string], "users": some[statement.Person], "hosts": some[statement.HostName],
 		"names": func(people []statement.Person) string { return text.Join(people, ", ") },

@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/policyfile/lint"
@@ -123,7 +122,7 @@ func describeRole(role policy.Role) string {
 	}
 	approval := cmp.Or(strings.Join(quorum, " and "), "none")
 	for _, fallback := range role.Fallback {
-		approval += fmt.Sprintf("; after %s also %s", text.Duration(fallback.After), summary.Some(fallback.From, ", "))
+		approval += fmt.Sprintf("; after %s also %s", fallback.After.Text(), summary.Some(fallback.From, ", "))
 	}
 	if role.Emergency {
 		approval += " (emergency role, reviewed afterwards)"
@@ -136,7 +135,7 @@ func describeRole(role policy.Role) string {
 	for _, e := range role.Dated {
 		approval += ". Limited eligibility: " + e.String()
 	}
-	return fmt.Sprintf("Gives %s on %s for up to %s. Approval: %s. %s", requestview.WhatText(role), hosts, text.Duration(role.Longest),
+	return fmt.Sprintf("Gives %s on %s for up to %s. Approval: %s. %s", requestview.WhatText(role), hosts, role.Longest.Text(),
 		approval, describeControls(role))
 }
 
