@@ -4,7 +4,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile/exposure"
 	"pim-ssh/broker/policyfile/lint"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 
@@ -12,7 +11,6 @@ import (
 // the functions that are registered here.
 func init() {
 	policy.Released.Warnings = lint.Risks
-	policy.Released.Alert = alert.Setting
 	policy.Released.OpenersWithPage = func(doc *policy.Document, name statement.RoleName) []statement.IssuerName {
 		return exposure.Of(doc, 0).ApprovalServer(name).OpensWith
 	}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -86,40 +87,78 @@ type AlertSetting struct {
 	Threshold int      `json:"threshold,omitzero"` // a count, or seconds
 }
 
-// alertRules holds the properties of each rule that are needed to validate a policy. Package alert has the default
-// severities and thresholds.
+const secondsPerDay = int(statement.Day)
+
+// alertRules holds each rule's defaults, and the properties that are needed to validate a policy.
 var alertRules = map[AlertRule]struct {
-	seconds      bool // the threshold is a duration
-	ofGrant      bool // the rule is about one grant, so a role's on_alert may name it
-	offByDefault bool
-	version      int // the policy format version that added the rule; 0 means version 4
+	severity  Severity
+	threshold int  // 0 means 1
+	seconds   bool // the threshold is a duration
+	ofGrant   bool // the rule is about one grant, so a role's on_alert may name it
+	version   int  // the policy format version that added the rule; 0 means version 4
 	// If true, the rule can be configured only in a policy that has a recordings section. The version field can then
 	// stay 0, because that section already requires a new enough policy format.
 	ofRecordings bool
 }{
-	NewNetwork:      {ofGrant: true},
-	UnusualHour:     {ofGrant: true},
-	FirstUse:        {ofGrant: true, offByDefault: true},
-	ManyActivations: {ofGrant: true},
-	SamePair:        {ofGrant: true},
-	FastApproval:    {ofGrant: true, seconds: true},
-	UnapprovedGrant: {ofGrant: true},
-	Residue:         {ofGrant: true},
-	UnusedRole:      {seconds: true},
-	HostSilent:      {seconds: true},
-	ClockSkew:       {seconds: true},
-	ReviewOverdue:   {seconds: true},
-	EligibilityDue:  {seconds: true},
-	DiskFilling:     {seconds: true, version: 5},
-	BackupOverdue:   {seconds: true, version: backupJobVersion},
-	PolicyExpiry:    {seconds: true, version: 6},
-	Denials:         {}, FactorFailures: {}, EmergencyGrant: {}, BreakglassEntry: {}, StandingPrivilege: {}, HostObserving: {},
-	HostFinding: {}, ReportsMissing: {}, PolicyChange: {}, PolicyContested: {}, ClusterChange: {}, FactorChange: {},
-	KeyBlock: {}, RecordContradicted: {}, DrillFailed: {},
-	DailyBudgetSpent: {version: 5},
-	HostRemoved:      {version: 6},
-	BlockerRefused:   {version: 6},
-	RecordingGap:     {ofRecordings: true}, RecordingsShortened: {ofRecordings: true},
+	NewNetwork:         {severity: Warning, threshold: 5, ofGrant: true},
+	UnusualHour:        {severity: Warning, threshold: 10, ofGrant: true},
+	FirstUse:           {severity: Off, ofGrant: true},
+	ManyActivations:    {severity: Warning, threshold: 3, ofGrant: true},
+	SamePair:           {severity: Info, threshold: 20, ofGrant: true},
+	FastApproval:       {severity: Info, threshold: 5, ofGrant: true, seconds: true},
+	Denials:            {severity: Warning, threshold: 3},
+	FactorFailures:     {severity: Warning, threshold: 3},
+	UnusedRole:         {severity: Info, threshold: 90 * secondsPerDay, seconds: true},
+	EmergencyGrant:     {severity: Critical},
+	UnapprovedGrant:    {severity: Off, ofGrant: true},
+	BreakglassEntry:    {severity: Critical},
+	Residue:            {severity: Warning, ofGrant: true},
+	StandingPrivilege:  {severity: Warning},
+	HostSilent:         {severity: Warning, threshold: 26 * 3600, seconds: true},
+	HostObserving:      {severity: Critical},
+	HostRemoved:        {severity: Warning, version: 6},
+	HostFinding:        {severity: Warning},
+	ReportsMissing:     {severity: Warning},
+	ClockSkew:          {severity: Warning, threshold: 30, seconds: true},
+	PolicyChange:       {severity: Warning},
+	PolicyExpiry:       {severity: Warning, threshold: 14 * secondsPerDay, seconds: true, version: 6},
+	PolicyContested:    {severity: Critical},
+	ClusterChange:      {severity: Warning},
+	FactorChange:       {severity: Warning},
+	KeyBlock:           {severity: Warning},
+	RecordContradicted: {severity: Critical},
+	DrillFailed:        {severity: Warning},
+	ReviewOverdue:      {severity: Warning, threshold: secondsPerDay, seconds: true},
+	EligibilityDue:     {severity: Warning, threshold: 7 * secondsPerDay, seconds: true},
+	// 50 hours, so that one failed daily backup raises no alert.
+	BackupOverdue:       {severity: Warning, threshold: 50 * 3600, seconds: true, version: backupJobVersion},
+	DiskFilling:         {severity: Warning, threshold: 30 * secondsPerDay, seconds: true, version: 5},
+	BlockerRefused:      {severity: Critical, version: 6},
+	DailyBudgetSpent:    {severity: Warning, version: 5},
+	RecordingGap:        {severity: Warning, ofRecordings: true},
+	RecordingsShortened: {severity: Critical, ofRecordings: true},
+}
+
+// Alert returns the settings of an alert rule, with the defaults filled in.
+func (d *Document) Alert(rule AlertRule) AlertSetting {
+	set := d.Alerts[rule]
+	usual := alertRules[rule]
+	if rule == UnapprovedGrant && d.mentionsUnapprovedGrant() {
+		usual.severity = Warning
+	}
+	return AlertSetting{Severity: cmp.Or(set.Severity, usual.severity), Threshold: cmp.Or(set.Threshold, usual.threshold, 1)}
+}
+
+// mentionsUnapprovedGrant reports whether a policy mentions the unapproved_grant rule, in its alert settings or in a role's
+// on_alert. The rule is then on by default, without an explicit severity. Older policies rely on that, because the rule
+// was always on by default up to release 0.3.0.
+func (d *Document) mentionsUnapprovedGrant() bool {
+	for _, role := range d.Roles {
+		if role.OnAlert[UnapprovedGrant] != "" {
+			return true
+		}
+	}
+	return d.Alerts[UnapprovedGrant] != AlertSetting{}
 }
 
 // AlertRules returns all rules, sorted.
@@ -183,7 +222,6 @@ func (c *checker) checkAlertRule(path []string, rule AlertRule) bool {
 
 func (c *checker) checkOnAlert(path []string, role Role) {
 	for _, rule := range lists.SortedKeys(role.OnAlert) {
-		severity := c.doc.Alerts[rule].Severity
 		path := below(path, string(rule))
 		action := role.OnAlert[rule]
 		switch {
@@ -194,7 +232,7 @@ func (c *checker) checkOnAlert(path []string, role Role) {
 			c.report(path, "a role cannot act on this rule, because its alerts are not about a single grant: remove it")
 		case action == EndGrant && (role.Emergency || rule == UnapprovedGrant || rule == FirstUse):
 			c.report(path, "end would lock users out of this role: use review instead")
-		case severity == Off || (severity == "" && alertRules[rule].offByDefault):
+		case c.doc.Alert(rule).Severity == Off:
 			c.report(path, "this alert rule is off: set its severity under alerts")
 		}
 	}

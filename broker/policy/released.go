@@ -11,7 +11,6 @@ import "pim-ssh/broker/statement"
 // No other code should set or call them.
 var Released struct {
 	Warnings func(*Document, statement.Time) Problems
-	Alert    func(*Document, AlertRule) AlertSetting
 
 	OpenersWithPage func(*Document, statement.RoleName) []statement.IssuerName
 }
@@ -25,17 +24,6 @@ func (d *Document) Warnings(now statement.Time) Problems {
 		return Problems{{Path: at("policy"), Msg: "was not checked for warnings: call lint.Warnings, or import pim-ssh/broker/client"}}
 	}
 	return Released.Warnings(d, now)
-}
-
-// Alert returns the settings of an alert rule, with the defaults filled in. It panics unless the program imports
-// broker/client, which supplies the implementation.
-//
-// Deprecated: use alert.Setting.
-func (d *Document) Alert(rule AlertRule) AlertSetting {
-	if Released.Alert == nil {
-		panic("policy.Document.Alert has no defaults: call alert.Setting, or import pim-ssh/broker/client")
-	}
-	return Released.Alert(d, rule)
 }
 
 // OpenersWithPage returns the identity providers that could obtain a role only if the mobile approval server were

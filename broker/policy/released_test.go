@@ -10,10 +10,4 @@ func TestDeprecatedMethodsDoNotPretendWhenUnconnected(t *testing.T) {
 	if got := doc.Warnings(0); len(got) != 1 || !strings.Contains(got.Error(), "was not checked") {
 		t.Errorf("Warnings: %v", got)
 	}
-	defer func() {
-		if recover() == nil {
-			t.Error("Alert answered without its defaults")
-		}
-	}()
-	doc.Alert(Denials)
 }

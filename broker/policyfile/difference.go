@@ -9,7 +9,6 @@ import (
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 
@@ -388,7 +387,7 @@ func (c *changes) pins() {
 func (c *changes) alerts() {
 	for _, rule := range lists.KeysOfBoth(c.old.Alerts, c.new.Alerts) {
 		describe := func(d *policy.Document) string {
-			set := alert.Setting(d, rule)
+			set := d.Alert(rule)
 			return fmt.Sprintf("%s, with the threshold %s", set.Severity, rule.ThresholdText(set.Threshold))
 		}
 		switch {

@@ -15,7 +15,6 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/rules/alert"
 )
 
 var update = flag.Bool("update", false,
@@ -235,7 +234,7 @@ func TestCheckAndAlertsAgreeOnWhichRulesAreOff(t *testing.T) {
 		doc := example(t)
 		doc.V = 4
 		changeRole(&doc, "root", func(r *policy.Role) { r.OnAlert = map[policy.AlertRule]policy.AlertAction{rule: policy.DemandReview} })
-		usual := alert.Setting(&doc, rule)
+		usual := doc.Alert(rule)
 		if off := strings.Contains(fmt.Sprint(doc.Check()), "this alert rule is off"); off != (usual.Severity == policy.Off) || usual.Threshold == 0 {
 			t.Errorf("%s has the default %+v, and Check says: %v", rule, usual, doc.Check())
 		}

@@ -8,7 +8,6 @@ import (
 
 	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
@@ -37,7 +36,7 @@ func (s *Server) warnOfFillingDisks(ctx context.Context) (leads bool) {
 		return false
 	}
 
-	setting := alert.Setting(chain.Current(), policy.DiskFilling)
+	setting := chain.Current().Alert(policy.DiskFilling)
 	if setting.Severity == policy.Off {
 		return true
 	}

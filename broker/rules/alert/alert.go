@@ -114,7 +114,7 @@ func (d *Detector) find(id statement.AlertID) *Alert {
 // raise adds an alert and returns it. The alert's severity defaults to that of the rule. If the severity is "off",
 // raise adds nothing and returns nil. The returned pointer is valid only until the next alert is raised.
 func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...any) *Alert {
-	a.Severity = cmp.Or(a.Severity, Setting(d.doc, rule).Severity)
+	a.Severity = cmp.Or(a.Severity, d.doc.Alert(rule).Severity)
 	if a.Severity == policy.Off {
 		return nil
 	}
@@ -209,7 +209,7 @@ func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args 
 	return d.raise(rule, a, format, args...)
 }
 
-func (d *Detector) threshold(rule policy.AlertRule) int { return Setting(d.doc, rule).Threshold }
+func (d *Detector) threshold(rule policy.AlertRule) int { return d.doc.Alert(rule).Threshold }
 
 func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
 	return statement.Seconds(d.threshold(rule))

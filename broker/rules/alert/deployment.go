@@ -143,7 +143,7 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced, next *policy.Documen
 	// Raise this alert whatever the rule's threshold, and at least as a warning, because stewards have only a limited
 	// time to stop the revision.
 	about := Alert{Actors: e.Stewards, Next: "to review it: pim-ssh policy log; any steward can stop it: pim-ssh policy stop"}
-	if d.Rules >= feature.AnnouncementWarnings && Setting(d.doc, policy.PolicyChange).Severity != policy.Critical {
+	if d.Rules >= feature.AnnouncementWarnings && d.doc.Alert(policy.PolicyChange).Severity != policy.Critical {
 		about.Severity = policy.Warning
 	}
 	changes := d.describeRevision(next)

@@ -9,5 +9,5 @@
 // also checks the text, because release 0.3.0 lacked that field.)
 //
 // Read detector.go first. The rules are in requests.go, hosts.go, deployment.go and hourly.go, their defaults in
-// settings.go, and their description in pim-ssh-alerts(7). cause.go joins the reports of many hosts into one alert.
+// package policy, and their description in pim-ssh-alerts(7). cause.go joins the reports of many hosts into one alert.
 package alert

@@ -134,7 +134,7 @@ func (d *Detector) observeBreakglass(h *host, about Alert, e *event.HostReported
 		about.Next = "pim-ssh inbox"
 		if d.isQuiet() {
 			about.Actors = append(slices.Clip(about.Actors), s.By)
-			if Setting(d.doc, policy.BreakglassEntry).Severity == policy.Critical {
+			if d.doc.Alert(policy.BreakglassEntry).Severity == policy.Critical {
 				about.Severity = policy.Warning
 			}
 		}

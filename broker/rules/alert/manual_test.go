@@ -19,7 +19,7 @@ func TestReferenceListsEveryRuleWithItsDefaults(t *testing.T) {
 	}
 	var want []string
 	for _, rule := range policy.AlertRules() {
-		usual := Setting(new(policy.Document), rule)
+		usual := new(policy.Document).Alert(rule)
 		want = append(want, fmt.Sprintf("### %s\n\nDefault: severity `%s`, threshold `%s`.", rule, usual.Severity,
 			rule.ThresholdText(usual.Threshold)))
 	}

@@ -52,8 +52,8 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 			next.Revision, keep.TextInOneUnit(), was, from)
 	}
 
-	was := Setting(before, policy.RecordingsShortened)
-	is := Setting(next, policy.RecordingsShortened)
+	was := before.Alert(policy.RecordingsShortened)
+	is := next.Alert(policy.RecordingsShortened)
 	if !is.Severity.AtLeast(was.Severity) || is.Threshold > was.Threshold {
 		d.occurred(policy.RecordingsShortened, Alert{Actors: stewards, Next: "pim-ssh policy show"},
 			"policy revision %d weakens the alert %s: a later revision could shorten retention unnoticed",

@@ -14,7 +14,6 @@ import (
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hostprivileges"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -42,7 +41,7 @@ type privilege struct {
 // maxReportAge returns the age at which a host's report of its privileges becomes stale. It uses the host_silent
 // alert's threshold, but at least 25 and at most 48 hours, because hosts send this report once a day.
 func maxReportAge(doc *policy.Document) statement.Seconds {
-	silence := statement.Seconds(alert.Setting(doc, policy.HostSilent).Threshold)
+	silence := statement.Seconds(doc.Alert(policy.HostSilent).Threshold)
 	return min(max(silence, statement.Day+3600), 2*statement.Day)
 }
 

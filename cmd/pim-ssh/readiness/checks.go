@@ -14,7 +14,6 @@ import (
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/breakglasskit"
@@ -264,7 +263,7 @@ func checkBackups(ctx context.Context, c *cli.Connection) Result {
 	if err != nil {
 		return unchecked(err)
 	}
-	limit := statement.Seconds(alert.Setting(doc, policy.BackupOverdue).Threshold)
+	limit := statement.Seconds(doc.Alert(policy.BackupOverdue).Threshold)
 	for _, user := range users {
 		if c.Clock() < user.LastBackup.Add(limit) {
 			return present("a broker reports that the backup job completed a run at %s", c.Instant(user.LastBackup))

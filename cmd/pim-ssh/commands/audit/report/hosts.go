@@ -9,7 +9,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hostprivileges"
 	"pim-ssh/broker/protocol/hostverify"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
@@ -114,7 +113,7 @@ func (p *page) addHosts() {
 			h.IsSilent = true
 		}
 	}
-	maxSilence := statement.Seconds(alert.Setting(p.policy(), policy.HostSilent).Threshold)
+	maxSilence := statement.Seconds(p.policy().Alert(policy.HostSilent).Threshold)
 
 	f := &p.Fleet
 	f.Count = len(p.hosts)
