@@ -9,7 +9,7 @@
 // randomness, and it signs nothing.
 //
 // Read prove.go first, then quorum.go (approvals), eligibility.go (what a role requires of a request) and grant.go (host
-// and clock). Prove calls nothing in released.go or needs.go, which are about the brokers' additional checks and what
+// and clock). Prove calls nothing in brokerstate.go or needs.go, which are about the brokers' additional checks and what
 // users are shown. Package mfa checks security keys, package idtoken/claims verifies SSO tokens, and package refusal has
 // the errors.
 package broker

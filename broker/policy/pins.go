@@ -48,14 +48,6 @@ const (
 	Backed
 )
 
-// BackingOf says whether a message that an operator signed can still be trusted. It assumes that the operator signed
-// without MFA.
-//
-// Deprecated: use BackingOfSigner.
-func (c Chain) BackingOf(p statement.Proof, key statement.Key, revision uint64) Backing {
-	return c.BackingOfSigner(p, statement.Signer{Key: key}, revision)
-}
-
 // BackingOfSigner says whether a host enrolment or removal can still be trusted, given that the operator who signed it
 // may have left. The revision argument is the policy revision that the message names.
 func (c Chain) BackingOfSigner(p statement.Proof, signer statement.Signer, revision uint64) Backing {

@@ -3,7 +3,7 @@ package event
 import (
 	"errors"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
 )
 
 // Rules is the newest rules version that this build knows. A rules version fixes the behaviour of the state machine:
@@ -21,7 +21,7 @@ const OldestRules = 4
 
 // MaxSkew is how many seconds a command's time may be ahead of a broker's own clock. Beyond that, the broker raises an
 // alert and stops timestamping commands.
-const MaxSkew = broker.MaxSkew
+const MaxSkew statement.Seconds = 5
 
 // ErrUnknownVersion is the error for an event, command or snapshot that only a later release can read. A broker stops
 // on this error, because its state would otherwise diverge from the other brokers'.

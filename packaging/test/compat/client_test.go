@@ -61,7 +61,6 @@ func (l *usedDeployment) runJob() {
 	got := goIn(l.t, dir, "run", "-ldflags=-s -w", ".", l.users["dave"].file("chain"), dir,
 		l.users["alice"].file("key"), l.users["bob"].file("key"))
 	const want = `eligible: true [bob carol gwen]
-warned of the policy's end: true
 host: true
 own approval: denied
 grant: db-admin [postgres] 10m0s

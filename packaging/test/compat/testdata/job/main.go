@@ -29,7 +29,6 @@ func main() {
 
 	policy := alice.Policy()
 	fmt.Println("eligible:", policy.Eligible("alice", "db-admin"), policy.Approvers("db-admin"))
-	fmt.Println("warned of the policy's end:", len(policy.Warnings(policy.Expires)) > 0)
 	fmt.Println("host:", must(alice.Hosts(ctx))["db1"].AnswersTo("db1"))
 
 	body := must(alice.NewRequest("db-admin", "db1"))

@@ -8,8 +8,7 @@ import (
 // This file has types with which brokers describe their state to users, and the results of checks that only brokers
 // make. Prove uses none of them, so they cannot give access on a host.
 //
-// The types are in this package only for compatibility. A released version of broker/client exposes them under this
-// import path, and programs written for that version must still build.
+// They are in this package because both the state machine and the API need them.
 
 // RequestState is the state of a request. All but StatePending are final.
 type RequestState string
@@ -125,9 +124,3 @@ func (j ProposerChecks) ExtraApprovals() int {
 	}
 	return min(max(0, j.Hook.More), MaxMore)
 }
-
-// These constants stay here because release 0.2.0 exported them. See statement.AskCodeLife and event.MaxSkew.
-const (
-	AskCodeLife                   = statement.AskCodeLife
-	MaxSkew     statement.Seconds = 5
-)
