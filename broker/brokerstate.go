@@ -74,6 +74,21 @@ type EndedOn struct {
 	Processes int                `json:"processes"` // how many processes the host killed
 }
 
+// DrillStatus says whether the current custodians have tested break-glass on enough hosts in the last 90 days.
+type DrillStatus struct {
+	Passed   int                  `json:"passed"`             // how many hosts passed a drill
+	Untested []statement.HostName `json:"untested,omitempty"` // enforcing hosts to drill next, so that enough hosts are tested
+	// A drill is overdue: too few hosts have passed one, although the current custodians have had at least 90 days.
+	Overdue bool `json:"overdue,omitzero"`
+}
+
+// ResealedSeed is a user's unchanged TOTP seed and recovery codes, encrypted into a new age file.
+type ResealedSeed struct {
+	Person statement.Person `json:"person"`
+	Was    statement.Hash   `json:"was"` // hash of the old encrypted seed, which is being replaced
+	Sealed []byte           `json:"sealed"`
+}
+
 // EventKind names the type of an event; package event has the types.
 type EventKind string
 

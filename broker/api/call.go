@@ -16,13 +16,19 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/logtree"
-	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 
 func (c *Client) get(ctx context.Context, pathAndQuery string, into any) error {
 	return c.call(ctx, http.MethodGet, pathAndQuery, nil, into)
+}
+
+// Get sends a GET request and decodes the response as a T. It is for the routes whose answers have types that this
+// package must not import; see package auditquery.
+func (c *Client) Get[T any](ctx context.Context, pathAndQuery string) (T, error) {
+	return getAs[T](ctx, c, pathAndQuery)
 }
 
 // getAs sends a GET request and decodes the response as a T.
@@ -166,7 +172,7 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 		request.Header = headers
 	}
 
-	request.Header.Set(HeaderRules, strconv.Itoa(event.Rules))
+	request.Header.Set(HeaderRules, strconv.Itoa(feature.NewestRules))
 	if c.unpacks {
 		request.Header.Set(HeaderPacked, "1")
 	}

@@ -22,7 +22,6 @@ import (
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/logtree"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 
@@ -251,7 +250,7 @@ func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
 
 // ReadDrills returns the status of recent drills. The status is nil if the broker's release is too old, or if the
 // broker is still reading the audit log.
-func ReadDrills(ctx context.Context, c *Client) (*alert.DrillStatus, error) {
+func ReadDrills(ctx context.Context, c *Client) (*broker.DrillStatus, error) {
 	page, err := getAs[BreakglassSessions](ctx, c, "/v1/entries")
 	return page.Drills, err
 }

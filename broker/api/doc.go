@@ -13,5 +13,6 @@
 // itself, and show the user what that proof says.
 //
 // Read routes.go first: it lists the HTTP routes that a broker serves once it has a policy, and who may call them. Then
-// read view.go; the frames of a stream are in broker/protocol/watch. client.go and watch.go are the calling side.
+// read view.go; the frames of a stream are in broker/protocol/watch. client.go and watch.go are the calling side,
+// together with package auditquery.
 package api

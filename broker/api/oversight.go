@@ -5,45 +5,8 @@ import (
 	"fmt"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
-
-// Alerts is one page of alerts, the oldest first.
-type Alerts struct {
-	Alerts []alert.Alert `json:"alerts"`
-	More   bool          `json:"more"`
-}
-
-// Alerts returns the open alerts, or every alert if all is true.
-func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
-	fetched := 0
-	return pagedList[alert.Alert, statement.AlertID]{
-		fetch: func(after statement.AlertID) ([]alert.Alert, bool, error) {
-			query := fmt.Sprintf("?all=%t", all)
-			if after != (statement.AlertID{}) {
-				query += "&after=" + after.String()
-			}
-			page, err := getAs[Alerts](ctx, c, "/v1/alerts"+query)
-			fetched += len(page.Alerts)
-			return page.Alerts, page.More && fetched <= alert.MaxAlerts, err // no honest broker has more than MaxAlerts alerts
-		},
-		key: func(a alert.Alert) statement.AlertID { return a.ID }, compare: statement.AlertID.Compare,
-	}.all()
-}
-
-// Eligibilities lists the users who are eligible for one role.
-type Eligibilities struct {
-	People  []alert.Eligibility        `json:"people"`
-	Answers map[uint64]statement.Proof `json:"answers"` // the reviewers' signed answers, by audit log index
-
-	SSOUsers []alert.Eligibility `json:"sso_users,omitzero" since:"9"` // who has used the role through an SSO group
-}
-
-// Eligibilities returns the users who are eligible for a role, with their use of it and their review status.
-func (c *Client) Eligibilities(ctx context.Context, role statement.RoleName) (Eligibilities, error) {
-	return getAs[Eligibilities](ctx, c, "/v1/eligibility/"+string(role))
-}
 
 // Indexes lists events of the audit log by their index.
 type Indexes struct {

@@ -51,3 +51,9 @@ func (l pagedList[T, K]) all() ([]T, error) {
 	}
 	return found, nil
 }
+
+// AllPages returns the whole of a list that a broker serves in pages, sorted by a key. It refuses pages that are out of
+// order.
+func AllPages[T, K any](fetch func(after K) (items []T, more bool, err error), key func(T) K, compare func(a, b K) int) ([]T, error) {
+	return pagedList[T, K]{fetch, key, compare}.all()
+}

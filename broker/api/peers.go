@@ -16,7 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/rules/event"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -66,8 +66,8 @@ func (p *Peers) Events(ctx context.Context, from policy.Broker, index uint64) ([
 
 // ResealedSeed asks a broker to decrypt a user's TOTP secret and encrypt it again for the brokers in the policy.
 func (p *Peers) ResealedSeed(ctx context.Context, from policy.Broker,
-	of statement.Person) (event.ResealedSeed, error) {
-	var answer event.ResealedSeed
+	of statement.Person) (broker.ResealedSeed, error) {
+	var answer broker.ResealedSeed
 	err := p.get(ctx, from, "/v1/peer/seed/"+url.PathEscape(string(of)), &answer)
 	return answer, err
 }
@@ -153,7 +153,7 @@ func (p *Peers) send(ctx context.Context, to policy.Broker, pathAndQuery string)
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the HTTP request to %s: %w", to.Address, err)
 	}
-	request.Header.Set(HeaderRules, strconv.Itoa(event.Rules))
+	request.Header.Set(HeaderRules, strconv.Itoa(feature.NewestRules))
 	return p.client(to.Identity).Do(request)
 }
 

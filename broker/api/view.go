@@ -3,7 +3,6 @@ package api
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 )
 
@@ -178,7 +177,7 @@ type BreakglassSessions struct {
 	Entries []EntryView `json:"entries"`
 	More    bool        `json:"more"` // another page follows
 
-	Drills *alert.DrillStatus `json:"drills,omitzero" since:"9"`
+	Drills *broker.DrillStatus `json:"drills,omitzero" since:"9"`
 }
 
 // EntryView is a break-glass or console session, which has no grant. The host signed the reports.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/protocol/hostverify"
@@ -60,7 +61,7 @@ func (c *Client) Earlier(ctx context.Context, r Request) (Earlier, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, earlierTimeout)
 	defer cancel()
-	shown, err := reads.Earlier(ctx, r.ID())
+	shown, err := auditquery.Earlier(ctx, reads, r.ID())
 	if err != nil {
 		return Earlier{}, err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hoststate"
@@ -256,16 +257,16 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 		_, err := c.client.SubjectsOf(ctx, "o'zoe+x@corp")
 		return "ok", err
 	case "GET /v1/alerts":
-		_, err := c.client.Alerts(ctx, true)
+		_, err := auditquery.Alerts(ctx, c.client, true)
 		return "ok", err
 	case "GET /v1/eligibility/{role}":
-		all, err := c.client.Eligibilities(ctx, "db-admin")
+		all, err := auditquery.Eligibilities(ctx, c.client, "db-admin")
 		return okCount(len(all.People)), err
 	case "GET /v1/events-of/{person}":
 		all, err := c.client.EventsOf(ctx, "carol", 0)
 		return okCount(len(all)), err
 	case "GET /v1/events-for":
-		_, err := c.client.EventsFor(ctx, summary.Lookup{Question: summary.Question{Person: "o'zoe+x@corp"}}, 0)
+		_, err := auditquery.EventsFor(ctx, c.client, summary.Lookup{Question: summary.Question{Person: "o'zoe+x@corp"}}, 0)
 		return "ok", err
 	case "GET /v1/revocations/{id}":
 		_, err := c.client.Revocation(ctx, m.grant)
@@ -274,10 +275,10 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 		ends, err := c.client.UnconfirmedEnds(ctx)
 		return okCount(len(ends)), err
 	case "GET /v1/past-requests":
-		past, err := c.client.PastRequests(ctx)
+		past, err := auditquery.PastRequests(ctx, c.client)
 		return okCount(len(past.Requests)), err
 	case "GET /v1/earlier/{id}":
-		_, err := c.client.Earlier(ctx, m.grant.Stem().Request())
+		_, err := auditquery.Earlier(ctx, c.client, m.grant.Stem().Request())
 		return "ok", err
 	case "GET /v1/deliveries":
 		_, err := c.client.Deliveries(ctx)

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -50,7 +51,7 @@ func TestAnAuditorOutsideAWindowReadsNoMoreThanAnyUserOnAnyRoute(t *testing.T) {
 		if all, err := frank.client.AllRequests(t.Context()); err != nil || len(all) > 1 {
 			t.Errorf("%s: he sees %d requests: %v", when, len(all), err)
 		}
-		if past, err := frank.client.PastRequests(t.Context()); err != nil || len(past.Requests) > 1 {
+		if past, err := auditquery.PastRequests(t.Context(), frank.client); err != nil || len(past.Requests) > 1 {
 			t.Errorf("%s: he sees %d past requests: %v", when, len(past.Requests), err)
 		}
 	}
@@ -112,7 +113,7 @@ func TestAnEligibleOperatorSeesWhatToRevokeButNotWhatWasDone(t *testing.T) {
 	if grants, err := erin.Grants(t.Context()); err != nil || len(grants) != 1 || reports() != 0 {
 		t.Errorf("outside a window: %d grants, %d reports, %v", len(grants), reports(), err)
 	}
-	if _, err := erin.Alerts(t.Context(), true); broker.KindOf(err) != broker.Denied {
+	if _, err := auditquery.Alerts(t.Context(), erin, true); broker.KindOf(err) != broker.Denied {
 		t.Errorf("alerts outside a window: %v", err)
 	}
 	s.openWindow("erin", statement.Operator, 3600)

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 )
@@ -120,7 +121,7 @@ func TestAnApproverSeesTheLastRunsInBatches(t *testing.T) {
 	s.mustSubmit(ask)
 	id := broker.StemOf(ask.Hash()).Request()
 	bob := s.joinAs("bob")
-	if sent, err := s.clientOf("bob").Earlier(t.Context(), id); err != nil || len(sent.Grants[0].Reports) != 2 {
+	if sent, err := auditquery.Earlier(t.Context(), s.clientOf("bob"), id); err != nil || len(sent.Grants[0].Reports) != 2 {
 		t.Fatalf("want the last two batches: %v", err)
 	}
 	r, err := bob.Find(t.Context(), string(id))

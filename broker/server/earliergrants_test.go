@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 )
@@ -52,7 +53,7 @@ func TestEarlierGrantsAreShownWhileARequestWaits(t *testing.T) {
 
 	wantSeen := func(when string, seen map[statement.Person]bool) {
 		for person, want := range seen {
-			if _, err := s.clientOf(person).Earlier(t.Context(), id); (want && err != nil) || (!want && broker.KindOf(err) != broker.Missing) {
+			if _, err := auditquery.Earlier(t.Context(), s.clientOf(person), id); (want && err != nil) || (!want && broker.KindOf(err) != broker.Missing) {
 				t.Errorf("%s, %s sees it: want %t, got %v", when, person, want, err)
 			}
 		}

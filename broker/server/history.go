@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/rules/event"
@@ -85,7 +86,7 @@ func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 
-	var page api.Alerts
+	var page auditquery.AlertPage
 	s.history.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.After(after) {
 			page.More = len(page.Alerts) == historyPage
@@ -112,7 +113,7 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 		return nil, err
 	}
 
-	answer := api.Eligibilities{Answers: map[uint64]statement.Proof{}}
+	answer := auditquery.EligibilityList{Answers: map[uint64]statement.Proof{}}
 	s.history.WithDetector(func(d *alert.Detector) {
 		answer.People = d.Eligibilities(role, s.now())
 		answer.SSOUsers = d.SSOUsers(role, s.now())

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/brokertest"
 )
 
@@ -29,7 +30,7 @@ func TestThreatPastRequestsGoByTheSubjectAndNotTheName(t *testing.T) {
 		"alice with only her SSO login": {aliceBySSO.Client, 1},
 		"an approver":                   {d.clientOf("bob"), 0},
 	} {
-		if past, err := c.caller.PastRequests(t.Context()); err != nil || len(past.Requests) != c.want || past.More {
+		if past, err := auditquery.PastRequests(t.Context(), c.caller); err != nil || len(past.Requests) != c.want || past.More {
 			t.Errorf("%s gets %d requests, want %d: %v", name, len(past.Requests), c.want, err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
@@ -207,7 +208,7 @@ func TestReadsBySignIn(t *testing.T) {
 	if len(ada.events()) != int(d.events()) {
 		t.Error("an auditor by group does not get every event")
 	}
-	if _, err := zoe.Alerts(ctx, true); broker.KindOf(err) != broker.Denied {
+	if _, err := auditquery.Alerts(ctx, zoe, true); broker.KindOf(err) != broker.Denied {
 		t.Errorf("zoe reads alerts: %v", err)
 	}
 }

@@ -95,7 +95,7 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 
 	answering := maps.Clone(doc.Brokers)
 	for people := range slices.Chunk(lists.SortedKeys(stale), event.MaxResealed) {
-		var seeds []event.ResealedSeed
+		var seeds []broker.ResealedSeed
 		for _, person := range people {
 			seed, err := s.reseal(doc, person, stale[person])
 			if errors.Is(err, totp.ErrForeign) {
@@ -120,19 +120,19 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 }
 
 // reseal decrypts a TOTP secret with this broker's current or former keys, and encrypts it to all brokers in a policy.
-func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte) (event.ResealedSeed, error) {
+func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte) (broker.ResealedSeed, error) {
 	var to []statement.Key
 	for _, name := range lists.SortedKeys(doc.Brokers) {
 		to = append(to, doc.Brokers[name].Identity)
 	}
 	again, err := totp.Reseal(sealed, of, append([]ed25519.PrivateKey{s.identity}, s.formerKeys...), to)
-	return event.ResealedSeed{Person: of, Was: statement.HashOf(sealed), Sealed: again}, err
+	return broker.ResealedSeed{Person: of, Was: statement.HashOf(sealed), Sealed: again}, err
 }
 
 // askToReseal tries the brokers one by one until one re-encrypts a user's TOTP secret. It deletes unresponsive brokers
 // from the map, so that a dead broker costs one timeout in total instead of one per user.
 func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
-	answering map[statement.BrokerName]policy.Broker, of statement.Person) (event.ResealedSeed, error) {
+	answering map[statement.BrokerName]policy.Broker, of statement.Person) (broker.ResealedSeed, error) {
 	for _, name := range lists.SortedKeys(answering) {
 		if s.peers == nil {
 			break
@@ -148,7 +148,7 @@ func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
 			return seed, nil
 		}
 	}
-	return event.ResealedSeed{}, errors.New("no reachable broker can decrypt the TOTP secret of " + string(of))
+	return broker.ResealedSeed{}, errors.New("no reachable broker can decrypt the TOTP secret of " + string(of))
 }
 
 // peerSeed re-encrypts a user's TOTP secret for the leader. The caller supplies neither the secret nor the recipients:

@@ -18,6 +18,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/brokertest"
@@ -227,10 +228,10 @@ func (r *archiving) checkAnswers(was before, names ...statement.BrokerName) {
 		frank := r.at(name, "frank")
 		head := r.checkpoint(name, r.carryover.Size()).LogHead
 		r.waitFor("the alert about the block", func() bool {
-			alerts, _ := frank.Alerts(ctx, true)
+			alerts, _ := auditquery.Alerts(ctx, frank, true)
 			return slices.ContainsFunc(alerts, func(a alert.Alert) bool { return a.Rule == policy.KeyBlock })
 		})
-		if got, err := frank.Eligibilities(ctx, "db-admin"); err != nil || len(got.Answers) != 1 {
+		if got, err := auditquery.Eligibilities(ctx, frank, "db-admin"); err != nil || len(got.Answers) != 1 {
 			t.Errorf("%s: reviewers' answers: %+v, %v", name, got, err)
 		}
 		if got, err := frank.HostReports(ctx, "web1"); err != nil || got.Readiness == nil {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
@@ -159,7 +160,7 @@ func (r *testCluster) msUntilReady(name statement.BrokerName) float64 {
 	return r.msUntil("it is ready", func() bool {
 		_, err := frank.Record(ctx)(logtree.PathCheckpoint)
 		if err == nil {
-			_, err = frank.Alerts(ctx, false)
+			_, err = auditquery.Alerts(ctx, frank, false)
 		}
 		return err == nil
 	})

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -75,7 +76,7 @@ func TestEverythingWorksAfterDropsForOpenReviewsAndBlocks(t *testing.T) {
 	r.startAll()
 	r.waitFor("the brokers have begun a new history", func() bool {
 		return !slices.ContainsFunc(r.names, func(name statement.BrokerName) bool {
-			_, err := r.at(name, "frank").Alerts(t.Context(), false)
+			_, err := auditquery.Alerts(t.Context(), r.at(name, "frank"), false)
 			return err != nil
 		})
 	})

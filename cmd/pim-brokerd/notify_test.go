@@ -5,13 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/rules/alert"
 )
 
 // idsSince returns the IDs of all events from index first onwards, and the IDs of their alerts.
 func (r *testCluster) idsSince(first int) (ids []string) {
 	events := len(r.log(""))
-	alerts, err := untilAnswered(func() ([]alert.Alert, error) { return r.as("frank").Alerts(r.t.Context(), true) })
+	alerts, err := untilAnswered(func() ([]alert.Alert, error) { return auditquery.Alerts(r.t.Context(), r.as("frank"), true) })
 	r.must(err)
 	for index := first; index < events; index++ {
 		ids = append(ids, strconv.Itoa(index))

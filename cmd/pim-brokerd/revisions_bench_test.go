@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/policy"
@@ -107,7 +108,7 @@ func (r *testCluster) awaitPublished(name statement.BrokerName, events uint64) {
 		if err != nil || signed.Size < events {
 			continue
 		}
-		if _, err := auditor.Alerts(r.t.Context(), false); err == nil { // this query succeeds once the index is built
+		if _, err := auditquery.Alerts(r.t.Context(), auditor, false); err == nil { // this query succeeds once the index is built
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/client"
@@ -82,7 +83,7 @@ func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error
 		}
 		context.AfterFunc(ctx, one.Close)
 		r := Log{Name: string(name), Source: one.Record(ctx), api: one}
-		r.index = func(l summary.Lookup, from uint64) ([]uint64, error) { return one.EventsFor(ctx, l, from) }
+		r.index = func(l summary.Lookup, from uint64) ([]uint64, error) { return auditquery.EventsFor(ctx, one, l, from) }
 
 		if err = r.awaitCheckpoint(ctx, config.Chain(), name); err == nil && config.ArchiveLocation() != "" {
 			err = l.fetchDropped(ctx, &r)

@@ -3,9 +3,12 @@
 //
 //	if state.Rules() >= feature.Proposals {
 //
-// A released value must not change, because brokers must replay old commands with the same results. event.Rules is the
-// newest version.
+// A released value must not change, because brokers must replay old commands with the same results.
 package feature
+
+// NewestRules is the newest rules version that this build knows. Every caller sends it to brokers. See event.Rules for
+// what a version guarantees.
+const NewestRules = 11
 
 // Features of rules version 5 (release 0.2.0).
 const (

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/feature"
@@ -18,16 +19,8 @@ const (
 	drillInterval = 90 * statement.Day
 )
 
-// DrillStatus says whether the current custodians have tested break-glass on enough hosts in the last 90 days.
-type DrillStatus struct {
-	Passed   int                  `json:"passed"`             // how many hosts passed a drill
-	Untested []statement.HostName `json:"untested,omitempty"` // enforcing hosts to drill next, so that enough hosts are tested
-	// A drill is overdue: too few hosts have passed one, although the current custodians have had at least 90 days.
-	Overdue bool `json:"overdue,omitzero"`
-}
-
 // DrillStatus returns the status of break-glass drills at now.
-func (d *Detector) DrillStatus(now statement.Time) (s DrillStatus) {
+func (d *Detector) DrillStatus(now statement.Time) (s broker.DrillStatus) {
 	hasPassed := func(name statement.HostName) bool { return now < d.Drilled[name].Add(drillInterval) }
 	for name := range d.Drilled {
 		if hasPassed(name) {

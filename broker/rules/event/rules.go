@@ -3,6 +3,7 @@ package event
 import (
 	"errors"
 
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -14,7 +15,7 @@ import (
 // not know, because its state might otherwise diverge from the other brokers'.
 //
 // Version 4 logs reasons as text, and version 5 as codes. Package feature lists what each version adds.
-const Rules = 11
+const Rules = feature.NewestRules
 
 // OldestRules is the rules version of a deployment created by release 0.1.0.
 const OldestRules = 4

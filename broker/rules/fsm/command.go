@@ -61,7 +61,7 @@ type Command struct {
 	Checks   broker.ProposerChecks `json:"judged,omitzero"`   // results of checks that only the leader can make
 	Starts   []event.StartCheck    `json:"starts,omitempty"`  // Tick only: the leader's checks of scheduled grants
 	Alert    event.GrantAlert      `json:"alert,omitzero"`    // ActOnAlert only: the alert that was raised
-	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // ResealFactors only: the re-encrypted TOTP seeds
+	Seeds    []broker.ResealedSeed `json:"seeds,omitempty"`   // ResealFactors only: the re-encrypted TOTP seeds
 	Silent   []event.PoolHost      `json:"silent,omitempty"`  // DropHosts only: unreachable pool hosts, sorted by name
 	Keys     *policy.KeySet        `json:"keys,omitzero"`     // SetProviderKeys only: an identity provider's keys
 	Room     event.Room            `json:"room,omitzero"`     // WarnOfDisk only: when a broker's disk will be full

@@ -11,7 +11,7 @@ import (
 
 // Reseal returns the command that stores re-encrypted TOTP seeds, which must be sorted by user. The command is
 // idempotent.
-func Reseal(seeds []event.ResealedSeed, at statement.Time) Command {
+func Reseal(seeds []broker.ResealedSeed, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: ResealFactors, Seeds: seeds}
 }
 
@@ -28,12 +28,12 @@ func (s *State) SealedSeeds() iter.Seq2[statement.Person, []byte] {
 
 // resealFactors logs TOTP seeds that the leader has re-encrypted. It skips a user whose seed was reset or replaced
 // after the leader read it, so that an old seed never comes back.
-func (t *transition) resealFactors(seeds []event.ResealedSeed) error {
+func (t *transition) resealFactors(seeds []broker.ResealedSeed) error {
 	if t.rules < feature.TOTPReencryption {
 		return broker.Refuse(broker.Invalid, "rules-too-old", feature.TOTPReencryption)
 	}
 
-	var taken []event.ResealedSeed
+	var taken []broker.ResealedSeed
 	var last statement.Person
 	for _, seed := range seeds[:min(len(seeds), event.MaxResealed)] {
 		held, _ := t.state.SealedSeed(seed.Person)

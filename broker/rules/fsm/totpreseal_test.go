@@ -4,17 +4,16 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 
 // resealed returns a stand-in for a user's current TOTP seed after it has been encrypted again.
-func (dep *deployment) resealed(person statement.Person) event.ResealedSeed {
+func (dep *deployment) resealed(person statement.Person) broker.ResealedSeed {
 	held, _ := dep.state.SealedSeed(person)
-	return event.ResealedSeed{Person: person, Was: statement.HashOf(held), Sealed: append([]byte("again "), held...)}
+	return broker.ResealedSeed{Person: person, Was: statement.HashOf(held), Sealed: append([]byte("again "), held...)}
 }
 
-func (dep *deployment) reseal(seeds ...event.ResealedSeed) (Decided, error) {
+func (dep *deployment) reseal(seeds ...broker.ResealedSeed) (Decided, error) {
 	return dep.apply(Reseal(seeds, dep.now).WithRulesOf(dep.state))
 }
 
@@ -46,7 +45,7 @@ func TestResealReplacesOnlyTheSeedInForce(t *testing.T) {
 	empty.Sealed = nil
 	large.Sealed = make([]byte, statement.MaxSealed+1)
 	dep.accept(dep.signFactorReset("dave", "alice"))
-	for sentence, seed := range map[string]event.ResealedSeed{
+	for sentence, seed := range map[string]broker.ResealedSeed{
 		"one that was reset meanwhile":       alices,
 		"one in place of a reset":            dep.resealed("alice"),
 		"one of somebody who never enrolled": dep.resealed("erin"),

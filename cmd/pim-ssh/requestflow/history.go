@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
@@ -30,7 +31,7 @@ type PastRequests struct {
 // ReadPast fetches the user's past requests, and verifies each in the same way as a current request. It cannot verify
 // that the list is complete.
 func ReadPast(ctx context.Context, c *cli.Connection) (PastRequests, error) {
-	shown, err := cli.Read(ctx, c, (*api.Client).PastRequests)
+	shown, err := cli.Read(ctx, c, auditquery.PastRequests)
 	if broker.KindOf(err) == broker.Missing {
 		return PastRequests{Notes: []string{"brokers before release 0.4.0 show a request only until an hour after it ends"}}, nil
 	}

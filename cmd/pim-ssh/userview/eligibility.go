@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -22,7 +23,7 @@ func ReadEligibility(ctx context.Context, c *cli.Connection, role statement.Role
 	if err != nil {
 		return nil, err
 	}
-	shown, err := brokers.Eligibilities(ctx, role)
+	shown, err := auditquery.Eligibilities(ctx, brokers, role)
 	shown.People = append(shown.People, shown.SSOUsers...)
 
 	signed := map[uint64]statement.Attestation{}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/alert"
@@ -68,7 +69,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least, only string
 		return cli.Usage("--severity warning", "%v", err)
 	}
 
-	alerts, err := c.brokers.Alerts(ctx, all)
+	alerts, err := auditquery.Alerts(ctx, c.brokers, all)
 	alerts = slices.DeleteFunc(alerts, func(a alert.Alert) bool {
 		return !a.Severity.AtLeast(severity) || (only != "" && !isNamed(a, only))
 	})
@@ -146,7 +147,7 @@ func (c connection) ruleOf(a alert.Alert) string {
 }
 
 func (c connection) acknowledge(ctx context.Context, names []string, why string) error {
-	open, err := c.brokers.Alerts(ctx, false)
+	open, err := auditquery.Alerts(ctx, c.brokers, false)
 	if err != nil {
 		return err
 	}
@@ -186,7 +187,7 @@ func (c connection) checkNames(ctx context.Context, open []alert.Alert, names []
 		if slices.ContainsFunc(open, func(a alert.Alert) bool { return isNamed(a, name) }) {
 			continue
 		}
-		all, err := c.brokers.Alerts(ctx, true)
+		all, err := auditquery.Alerts(ctx, c.brokers, true)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/alert"
@@ -44,7 +45,7 @@ func openAlerts(ctx context.Context, c *cli.Connection) ([]alert.Alert, error) {
 	if err != nil {
 		return nil, err
 	}
-	return brokers.Alerts(ctx, false)
+	return auditquery.Alerts(ctx, brokers, false)
 }
 
 // readAlertRows returns the open alerts by severity, then by cause, and then the newest first.

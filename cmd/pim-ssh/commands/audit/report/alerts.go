@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/alert"
@@ -58,7 +59,7 @@ func (p *period) fetchAlerts(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
-	all, err := brokers.Alerts(ctx, true)
+	all, err := auditquery.Alerts(ctx, brokers, true)
 	p.addAlerts(all)
 	return err
 }
