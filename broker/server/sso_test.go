@@ -208,7 +208,7 @@ func TestReadsBySignIn(t *testing.T) {
 	if len(ada.events()) != int(d.events()) {
 		t.Error("an auditor by group does not get every event")
 	}
-	if _, err := auditquery.Alerts(ctx, zoe, true); broker.KindOf(err) != broker.Denied {
+	if _, err := auditquery.Alerts(ctx, zoe.Client, true); broker.KindOf(err) != broker.Denied {
 		t.Errorf("zoe reads alerts: %v", err)
 	}
 }

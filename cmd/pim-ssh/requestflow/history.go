@@ -31,7 +31,9 @@ type PastRequests struct {
 // ReadPast fetches the user's past requests, and verifies each in the same way as a current request. It cannot verify
 // that the list is complete.
 func ReadPast(ctx context.Context, c *cli.Connection) (PastRequests, error) {
-	shown, err := cli.Read(ctx, c, auditquery.PastRequests)
+	shown, err := cli.Read(ctx, c, func(brokers *api.Client, ctx context.Context) (summary.PastRequests, error) {
+		return auditquery.PastRequests(ctx, brokers)
+	})
 	if broker.KindOf(err) == broker.Missing {
 		return PastRequests{Notes: []string{"brokers before release 0.4.0 show a request only until an hour after it ends"}}, nil
 	}
