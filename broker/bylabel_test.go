@@ -65,7 +65,7 @@ func TestWhichGrantsAreMeantForAHost(t *testing.T) {
 		"by label, within the role":  {broker.Grant{Labels: db1.Labels, Reach: policy.Selector{Any: true}}, true},
 		"by label, outside the role": {broker.Grant{Labels: db1.Labels}, false},
 	} {
-		if broker.Selects(c.grant, db1.Name, db1.Labels) != c.want {
+		if c.grant.Selects(db1.Name, db1.Labels) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
 	}
@@ -77,7 +77,7 @@ func TestLastSelectingFindsTheRevisionBeforeAHostLeftTheRole(t *testing.T) {
 	grant := broker.Grant{Role: "db-admin", Labels: db1.Labels}
 	labels := func(*policy.Document) map[string]string { return db1.Labels }
 	for requested, want := range map[uint64]uint64{1: 1, 2: 0} {
-		if got := broker.LastSelecting(dep.Chain, requested, grant, db1.Name, labels); got != want {
+		if got := broker.LastSelecting(dep.Chain, requested, grant.Scope, db1.Name, labels); got != want {
 			t.Errorf("requested under revision %d: got %d, want %d", requested, got, want)
 		}
 	}

@@ -8,10 +8,34 @@ import (
 )
 
 // Grant is the access that a verified grant proof gives. Prove computes it from signed bytes and the policy alone.
+// Code that only describes access uses a Scope.
 type Grant struct {
-	ID       GrantID              `json:"id"`
-	Stem     Stem                 `json:"stem"`
-	Request  statement.Hash       `json:"request"` // hash of the request's payload
+	ID      GrantID        `json:"id"`
+	Stem    Stem           `json:"stem"`
+	Request statement.Hash `json:"request"` // hash of the request's payload
+	Scope   `json:",embed"`
+
+	// Eligible lists the entries in the current policy that make the holder eligible, with their limits on dates and
+	// hosts. It is empty if the holder is eligible without such limits.
+	Eligible []policy.Eligibility `json:"eligible,omitempty"`
+	// Earlier holds the holder's eligibilities under each earlier revision since the request. Their end dates still
+	// apply, so a revision that renews an eligibility does not lengthen an existing grant.
+	Earlier [][]policy.Eligibility `json:"earlier,omitempty"`
+
+	Extends GrantID        `json:"extends,omitzero"` // the earlier grant whose sessions continue under this one
+	Alarm   bool           `json:"alarm,omitzero"`   // granted without approval; see RaisesAlarm
+	Newest  statement.Time `json:"newest"`           // the latest creation time among the grant's signed messages
+	Expires statement.Time `json:"policy_expires"`   // the expiry of the policy under which the grant was verified
+	Ended   *Ended         `json:"ended"`            // nil unless the grant was ended early; never set by Prove
+
+	// Only Prove sets the next two fields, and they are never stored.
+	Asked          statement.Time `json:"-"` // when the request was created
+	RootEquivalent bool           `json:"-"` // the role says that a member of one of Groups is as good as root
+}
+
+// Scope says who may do what, on which hosts and when. It proves nothing, so any code may fill one in, for example to
+// ask which hosts a request would cover. Stored grants contain its fields in this order, so the order must not change.
+type Scope struct {
 	Person   statement.Person     `json:"person"`
 	Account  statement.Account    `json:"account,omitzero"` // the holder's own account; a workload identity has none
 	Role     statement.RoleName   `json:"role"`
@@ -37,34 +61,17 @@ type Grant struct {
 	Command string `json:"command,omitzero" since:"10"`
 
 	Admin statement.Admin `json:"admin,omitzero"` // the duty that an admin role gives; such a grant has no hosts or keys
-
-	// Eligible lists the entries in the current policy that make the holder eligible, with their limits on dates and
-	// hosts. It is empty if the holder is eligible without such limits.
-	Eligible []policy.Eligibility `json:"eligible,omitempty"`
-	// Earlier holds the holder's eligibilities under each earlier revision since the request. Their end dates still
-	// apply, so a revision that renews an eligibility does not lengthen an existing grant.
-	Earlier [][]policy.Eligibility `json:"earlier,omitempty"`
-
-	Extends GrantID        `json:"extends,omitzero"` // the earlier grant whose sessions continue under this one
-	Alarm   bool           `json:"alarm,omitzero"`   // granted without approval; see RaisesAlarm
-	Newest  statement.Time `json:"newest"`           // the latest creation time among the grant's signed messages
-	Expires statement.Time `json:"policy_expires"`   // the expiry of the policy under which the grant was verified
-	Ended   *Ended         `json:"ended"`            // nil unless the grant was ended early; never set by Prove
-
-	// Only Prove sets the next two fields, and they are never stored.
-	Asked          statement.Time `json:"-"` // when the request was created
-	RootEquivalent bool           `json:"-"` // the role says that a member of one of Groups is as good as root
 }
 
 // SudoCaller returns the account from which the grant's sudo rules work: the role's shared account if it names one,
 // otherwise the holder's own.
-func (g Grant) SudoCaller() statement.Account { return cmp.Or(g.SudoFrom, g.Account) }
+func (s Scope) SudoCaller() statement.Account { return cmp.Or(s.SudoFrom, s.Account) }
 
 // Extensions returns the OpenSSH certificate extensions that the grant allows, such as permit-port-forwarding. It omits
 // permit-pty, which is always allowed.
-func (g Grant) Extensions() []string {
+func (s Scope) Extensions() []string {
 	var names []string
-	for _, permission := range g.Permit {
+	for _, permission := range s.Permit {
 		names = append(names, "permit-"+string(permission))
 	}
 	return names

@@ -24,9 +24,17 @@ func (g Grant) Phase(now statement.Time) Phase {
 		return PhaseReturned
 	case g.Ended != nil:
 		return PhaseRevoked
-	case now >= g.Until:
+	default:
+		return g.WindowPhase(now)
+	}
+}
+
+// WindowPhase returns the phase that follows from the window alone.
+func (s Scope) WindowPhase(now statement.Time) Phase {
+	switch {
+	case now >= s.Until:
 		return PhaseLapsed
-	case now < g.From:
+	case now < s.From:
 		return PhaseWaiting
 	default:
 		return PhaseActive

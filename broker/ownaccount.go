@@ -28,15 +28,15 @@ func checkOwnAccount(doc *policy.Document, role policy.Role, req SignedRequest) 
 }
 
 // OpensOwn reports whether the account is the holder's own, and the grant allows logins to it.
-func (g Grant) OpensOwn(account statement.Account) bool {
-	return g.OwnAccount != policy.OwnAccountNone && account != "" && account == g.Account
+func (s Scope) OpensOwn(account statement.Account) bool {
+	return s.OwnAccount != policy.OwnAccountNone && account != "" && account == s.Account
 }
 
 // Logins returns the Unix accounts that the holder may log in to. The role's shared accounts come first, followed by
 // the holder's personal account if the role allows that.
-func (g Grant) Logins() []statement.Account {
-	if !g.OpensOwn(g.Account) {
-		return g.Accounts
+func (s Scope) Logins() []statement.Account {
+	if !s.OpensOwn(s.Account) {
+		return s.Accounts
 	}
-	return append(slices.Clip(g.Accounts), g.Account)
+	return append(slices.Clip(s.Accounts), s.Account)
 }

@@ -281,7 +281,7 @@ func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, 
 // more than was requested.
 //
 // If the request selects hosts by label, there is no list to compare with, so the approval may name any host. That
-// cannot widen access, because the grant still works only on hosts with the requested labels (see Grant.Names).
+// cannot widen access, because the grant still works only on hosts with the requested labels (see Scope.Names).
 func (t *Tally) narrow(req SignedRequest, d statement.Decision) error {
 	for _, h := range d.Hosts {
 		if _, named := slices.BinarySearch(req.Hosts, h); !named && len(req.Labels) == 0 {

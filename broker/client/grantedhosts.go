@@ -17,7 +17,7 @@ func (c *Client) GrantedHosts(g broker.Grant) []statement.HostName {
 	store := c.openHosts()
 	selected := savedHosts{}
 	for _, host := range store.Summaries("") {
-		if !host.Removed && broker.Selects(g, host.Name(), host.LabelsUnder(c.chain.Current())) {
+		if !host.Removed && g.Selects(host.Name(), host.LabelsUnder(c.chain.Current())) {
 			selected[host.Name()] = hoststore.Hosts.Get(store, host.Name())
 		}
 	}

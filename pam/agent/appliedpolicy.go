@@ -54,7 +54,7 @@ func loginsOn(doc *policy.Document, host broker.Host) map[statement.Account]bool
 		if !role.Hosts.Selects(host.Name, host.Labels) {
 			continue
 		}
-		g := broker.Grant{Accounts: role.Accounts, Account: finding.OwnAccounts, OwnAccount: role.OwnAccount}
+		g := broker.Scope{Accounts: role.Accounts, Account: finding.OwnAccounts, OwnAccount: role.OwnAccount}
 		for _, account := range g.Logins() {
 			logins[account] = true
 		}

@@ -44,7 +44,7 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 	}
 
 	isOver = isOver || refused != nil
-	withheld := s.WhyRoleWithheld(g.Grant)
+	withheld := s.WhyRoleWithheld(g.Scope)
 	if isOver && refused == nil && s.Remaining(w.sessionsEnd) > 0 {
 		// The grant has expired, but an extension keeps its sessions running. If a finding now blocks the role, those
 		// sessions must end too. An active grant would only be suspended until the finding goes away. An expired grant

@@ -23,7 +23,7 @@ const loginDelay = 5 * time.Second
 func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
 	want := len(w.membership.Groups) > 0 && w.open != nil && a.IsEnforcing() && a.mayStart(s, "", g) == nil &&
 		// A finding can prevent adding the account to the groups, but does not remove it.
-		(w.joined || s.WhyWithheld(finding.Groups, g) == nil)
+		(w.joined || s.WhyWithheld(finding.Groups, g.Scope) == nil)
 	switch {
 	case want && w.joined && a.groups.FilesExist(w.membership):
 		if s.Boot < w.lateLoginsUntil {

@@ -202,7 +202,7 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	if s.Stopped != nil {
 		return "", fmt.Errorf("granting has stopped on this host: %w", s.Stopped)
 	}
-	g := broker.Grant{Role: role, Sudo: rule.Sudo}
+	g := broker.Scope{Role: role, Sudo: rule.Sudo}
 	if err := cmp.Or(s.WhyWithheld(finding.Sudo, g), s.WhyRoleWithheld(g)); err != nil {
 		return "", err
 	}

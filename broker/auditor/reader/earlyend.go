@@ -208,7 +208,7 @@ func (g *GrantReports) wasSelectedLater(name statement.HostName) bool {
 		return false
 	}
 	untilApproved := hostverify.Revisions{Requested: g.request.Policy.Revision, Last: g.revision}
-	return untilApproved.LastSelecting(chain, g.grant, summary.Body[statement.HostToken](host.Enrolment.Token)) == 0
+	return untilApproved.LastSelecting(chain, g.grant.Scope, summary.Body[statement.HostToken](host.Enrolment.Token)) == 0
 }
 
 // ReadEndedOn returns the hosts that have signed a report that the grant is over there, whether or not it ended early.

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/protocol/hostverify"
@@ -115,7 +114,7 @@ func (g *GrantReports) formerlySelected() (names []statement.HostName) {
 			known, _ := g.client.KnownHosts(string(name)) // if the file cannot be read, the host is treated as unknown
 			host, isHost := known[name]
 			token := summary.Body[statement.HostToken](host.Enrolment.Token)
-			if isHost && broker.Selects(g.grant, name, then.LabelsOf(name, token.Pool, token.Labels)) {
+			if isHost && g.grant.Selects(name, then.LabelsOf(name, token.Pool, token.Labels)) {
 				names = append(names, name)
 			}
 		}

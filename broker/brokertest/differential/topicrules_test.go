@@ -82,7 +82,7 @@ func TestTopicsOfLastSelecting(t *testing.T) {
 		for host, pool := range map[statement.HostName]statement.PoolName{"db1": "", "app-1": "app"} {
 			for _, tier := range []string{"db", "web"} {
 				g := broker.Grant{Role: "db-admin", Labels: map[string]string{"tier": tier}}
-				revisions[string(host)+" "+tier] = broker.LastSelecting(c, 1, g, host, func(doc *policy.Document) map[string]string {
+				revisions[string(host)+" "+tier] = broker.LastSelecting(c, 1, g.Scope, host, func(doc *policy.Document) map[string]string {
 					return doc.LabelsOf(host, pool, map[string]string{"tier": "web"})
 				})
 			}

@@ -350,7 +350,7 @@ func TestWhichHostsAGrantIsMeantFor(t *testing.T) {
 		"by label":                           {broker.Grant{Labels: web, Reach: policy.Selector{Names: db1}}, true},
 		"by label, outside the role":         {broker.Grant{Labels: web}, false},
 	} {
-		if broker.Selects(c.grant, "db1", web) != c.want {
+		if c.grant.Selects("db1", web) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
 	}

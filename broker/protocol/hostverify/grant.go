@@ -205,9 +205,9 @@ type Revisions struct {
 
 // LastSelecting calls broker.LastSelecting for the host that enrolled with the given token. It ignores revisions older
 // than the token, because the host never used them.
-func (r Revisions) LastSelecting(c policy.Chain, g broker.Grant, token statement.HostToken) uint64 {
+func (r Revisions) LastSelecting(c policy.Chain, s broker.Scope, token statement.HostToken) uint64 {
 	first := max(r.Requested, token.Policy.Revision)
-	return broker.LastSelecting(c.Until(max(first, r.Last)), first, g, token.Name, func(doc *policy.Document) map[string]string {
+	return broker.LastSelecting(c.Until(max(first, r.Last)), first, s, token.Name, func(doc *policy.Document) map[string]string {
 		return LabelsUnder(c, doc.Revision, token)
 	})
 }
@@ -223,7 +223,7 @@ func (g Grant) UpTo(revision uint64) Grant {
 // selects reports whether the grant selects a host under any of g.revisions.
 func (g Grant) selects(h Host) bool {
 	return slices.ContainsFunc(g.proofs, func(p proof) bool {
-		return g.revisions.LastSelecting(g.trust.Chain, p.grant, h.claim.token.body) != 0
+		return g.revisions.LastSelecting(g.trust.Chain, p.grant.Scope, h.claim.token.body) != 0
 	})
 }
 

@@ -21,7 +21,7 @@ func (s *State) Concerns(r Request, name statement.HostName) bool {
 		return slices.Contains(r.Body.Hosts, name)
 	}
 	host, enrolled := s.hosts.get(name)
-	widest := r.widestGrant(s.chain.Current())
+	widest := r.widestScope(s.chain.Current())
 	return enrolled && broker.LastSelecting(s.chain, r.Body.Policy.Revision, widest, name, host.labelsUnder) != 0
 }
 
@@ -35,7 +35,7 @@ func (s *State) NewlySelecting(name statement.HostName, revision uint64) (found 
 
 	selects := func(r *Request, revision uint64) bool {
 		doc, _ := s.chain.At(revision)
-		return broker.Selects(r.widestGrant(doc), name, host.labelsUnder(doc))
+		return r.widestScope(doc).Selects(name, host.labelsUnder(doc))
 	}
 	for _, stem := range s.byLabel {
 		r := s.requests[stem]
@@ -46,10 +46,9 @@ func (s *State) NewlySelecting(name statement.HostName, revision uint64) (found 
 	return found
 }
 
-// widestGrant returns a placeholder grant for testing which hosts a request may cover. It selects the hosts that the
-// request would get under the given policy if no approver narrowed them down.
-func (r *Request) widestGrant(doc *policy.Document) broker.Grant {
-	return broker.Grant{Role: r.Body.Role, Hosts: r.Body.Hosts, Labels: r.Body.Labels, Reach: doc.Roles[r.Body.Role].Hosts}
+// widestScope selects the hosts that a request would get under the given policy if no approver narrowed them down.
+func (r *Request) widestScope(doc *policy.Document) broker.Scope {
+	return broker.Scope{Role: r.Body.Role, Hosts: r.Body.Hosts, Labels: r.Body.Labels, Reach: doc.Roles[r.Body.Role].Hosts}
 }
 
 // HostsOf returns the enrolled hosts that a request selects now, sorted. Release the state's lock before iterating,
@@ -59,8 +58,8 @@ func (s *State) HostsOf(r Request) iter.Seq[*EnrolledHost] {
 	if len(r.Body.Labels) == 0 {
 		return hosts.Named(r.Body.Hosts)
 	}
-	widest := r.widestGrant(s.chain.Current())
-	return hosts.Where(func(h *EnrolledHost) bool { return broker.Selects(widest, h.Name, h.Labels) })
+	widest := r.widestScope(s.chain.Current())
+	return hosts.Where(func(h *EnrolledHost) bool { return widest.Selects(h.Name, h.Labels) })
 }
 
 // GrantNames reports whether a grant covers a host. A removed host has no labels, so only its name is considered.

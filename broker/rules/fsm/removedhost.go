@@ -115,11 +115,11 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	// released rules version must not change.
 	for _, stem := range slices.Concat(s.byHost[e.Host], s.byLabel) {
 		r := s.requests[stem]
-		widest := r.widestGrant(s.chain.Current())
+		widest := r.widestScope(s.chain.Current())
 		if r.Dossier.Ended != nil {
 			widest.Reach = policy.Selector{Any: true}
 		}
-		if broker.Selects(widest, h.Name, h.Labels) {
+		if widest.Selects(h.Name, h.Labels) {
 			until = max(until, r.lastMoment())
 		}
 	}

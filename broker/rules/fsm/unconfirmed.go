@@ -183,7 +183,7 @@ func (m *machines) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 
 // couldHonour reports whether the grant applied to a host under any revision since the request.
 func couldHonour(c policy.Chain, r *Request, h *EnrolledHost) bool {
-	return broker.LastSelecting(c, r.Body.Policy.Revision, *r.Grant, h.Name, h.labelsUnder) != 0
+	return broker.LastSelecting(c, r.Body.Policy.Revision, r.Grant.Scope, h.Name, h.labelsUnder) != 0
 }
 
 // formerCouldHonour reports whether a grant may have applied to a host that has since been removed or dropped. The
@@ -194,7 +194,7 @@ func (m *machines) formerCouldHonour(r *Request, name statement.HostName) bool {
 		return slices.Contains(r.Grant.Hosts, name)
 	}
 	wasInPool := false
-	last := broker.LastSelecting(m.chain, r.Body.Policy.Revision, *r.Grant, name, func(doc *policy.Document) map[string]string {
+	last := broker.LastSelecting(m.chain, r.Body.Policy.Revision, r.Grant.Scope, name, func(doc *policy.Document) map[string]string {
 		pool, inPool := doc.PoolOf(string(name))
 		wasInPool = wasInPool || inPool
 		return doc.LabelsOf(name, pool, nil)

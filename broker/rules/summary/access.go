@@ -310,7 +310,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		a.Until = g.Until
 		a.Extends = g.Extends
 		a.recorded.expect(g)
-		a.setRights(g)
+		a.setRights(g.Scope)
 	case *event.GrantReturned:
 		a.endEarly(broker.PhaseReturned, row)
 	case *event.GrantRevoked:
@@ -331,7 +331,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	}
 }
 
-func (a *Access) setRights(g broker.Grant) {
+func (a *Access) setRights(g broker.Scope) {
 	a.Accounts = g.Logins()
 	a.givesRoot = givesRoot(g)
 	a.inGroups = ""
@@ -344,7 +344,7 @@ func (a *Access) setRights(g broker.Grant) {
 	}
 }
 
-func givesRoot(g broker.Grant) bool {
+func givesRoot(g broker.Scope) bool {
 	isRootEquivalent := func(group policy.UnixGroup) bool { return policy.RootEquivalent(group) != "" }
 	return slices.Contains(g.Accounts, "root") || slices.ContainsFunc(g.Sudo, policy.IsFullRoot) ||
 		slices.ContainsFunc(g.Groups, isRootEquivalent)
@@ -468,7 +468,7 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 		}
 
 		if a.State == "" {
-			a.State = string(broker.Grant{From: a.From, Until: a.Until}.Phase(now))
+			a.State = string(broker.Scope{From: a.From, Until: a.Until}.WindowPhase(now))
 			if now >= a.Until {
 				a.EndedAt = a.Until
 			}

@@ -150,7 +150,7 @@ func (f *Follower) RevisionAt(at statement.Time) (newest uint64) {
 // Selector is for a grant that selects its hosts by label. The returned function reports whether the grant covered a
 // given host at any time from first to last, inclusive. A host was enrolled for part of the second in which it left.
 func (f *Follower) Selector(a *Access, first, last statement.Time) func(statement.HostName) bool {
-	g := broker.Grant{Role: a.Role, Labels: a.Labels}
+	g := broker.Scope{Role: a.Role, Labels: a.Labels}
 	revisions := hostverify.Revisions{Requested: a.requested, Last: f.RevisionAt(last)}
 	return func(host statement.HostName) bool {
 		return slices.ContainsFunc(f.Machines[host], func(t hostverify.Term) bool {

@@ -62,7 +62,7 @@ func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bo
 		cameLater := g.RequestIndex < latest.Index && latest.Index <= report.Index && g.RequestedAt < cmp.Or(latest.Admitted, broker.Never)
 		return slices.Contains(g.Hosts, report.Host) && !cameLater
 	}
-	grant := broker.Grant{Labels: g.Labels}
+	grant := broker.Scope{Labels: g.Labels}
 	return grant.Names(report.Host, latest.Labels) || slices.ContainsFunc(latest.Former, func(f FormerLabels) bool {
 		return f.Until > g.RequestIndex && grant.Names(report.Host, f.Labels)
 	})

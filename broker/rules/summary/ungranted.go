@@ -3,14 +3,14 @@ package summary
 import "pim-ssh/broker"
 
 // requestedRights returns the accounts, sudo rules and groups that a request would get. The row is the request's own.
-func requestedRights(row Event) broker.Grant {
+func requestedRights(row Event) broker.Scope {
 	doc := row.policy().As(row.requester)
 	role := doc.Roles[row.Role]
 	if row.Command != "" {
 		role = role.ForCommand(row.CommandAs)
 	}
 	user, _ := doc.Entry(row.Person)
-	return broker.Grant{Account: user.Account, OwnAccount: role.OwnAccount, Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups}
+	return broker.Scope{Account: user.Account, OwnAccount: role.OwnAccount, Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups}
 }
 
 // closeRequest remembers the first end of a request. It is shown only if no grant is opened, so that brokers cannot make

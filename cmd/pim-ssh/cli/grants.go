@@ -60,6 +60,6 @@ func (c *Connection) CouldHonour(view api.GrantView, name statement.HostName, ho
 	token := summary.Body[statement.HostToken](host.Enrolment.Token)
 	token.Name = name
 	requested := summary.Body[statement.Request](view.Dossier.Request).Policy.Revision
-	g := broker.Grant{Role: view.Role, Hosts: view.Hosts, Labels: view.Labels}
+	g := broker.Scope{Role: view.Role, Hosts: view.Hosts, Labels: view.Labels}
 	return hostverify.Revisions{Requested: requested, Last: c.Policy().Revision}.LastSelecting(c.Chain(), g, token) != 0
 }

@@ -107,7 +107,7 @@ func (g Grants) HostsOf(grant broker.Grant) (names []statement.HostName) {
 		return grant.Hosts
 	}
 	for _, host := range g.SavedHosts("") {
-		if broker.Selects(grant, host.Name(), host.LabelsUnder(g.Policy())) {
+		if grant.Selects(host.Name(), host.LabelsUnder(g.Policy())) {
 			names = append(names, host.Name())
 		}
 	}

@@ -241,7 +241,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 // covers reports whether a grant applies to a host. If the grant selects hosts by label, the host must have those
 // labels and also be one of the role's hosts.
 func covers(g broker.Grant, host client.Host) bool {
-	return broker.Selects(g, host.Token.Name, host.Token.Labels)
+	return g.Selects(host.Token.Name, host.Token.Labels)
 }
 
 // checkOpens predicts whether a host will accept a grant, and returns the reason if not. For a grant that has not

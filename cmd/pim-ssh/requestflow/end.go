@@ -91,20 +91,27 @@ func EndByID(ctx context.Context, c *cli.Connection, how statement.How, id strin
 	return err
 }
 
+// grantToEnd is what ending a grant needs to know about it. If the grant could not be read, only ID is set.
+type grantToEnd struct {
+	ID, Extends broker.GrantID
+	Until       statement.Time
+	isEnded     bool
+}
+
 // grantsToEnd returns the grant whose ID the user typed and its extensions, in order, leaving out those that have
 // expired.
 //
 // If that leaves nothing, or the typed grant is not in the "related" list from the brokers, it adds a placeholder that
 // has only the typed ID. That way the caller still tries to end that grant.
-func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now statement.Time) (grants []broker.Grant) {
+func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now statement.Time) (grants []grantToEnd) {
 	for _, r := range related.unexpired(now) {
-		grants = append(grants, *r.Grant)
+		grants = append(grants, grantToEnd{r.Grant.ID, r.Grant.Extends, r.Grant.Until, r.Grant.Ended != nil})
 	}
 	isAccountedFor := slices.ContainsFunc(related, func(r client.Request) bool {
 		return r.Dossier.Stem() == typed && (r.Grant != nil || !mustBeGrant)
 	})
 	if len(grants) == 0 || !isAccountedFor {
-		grants = append(grants, broker.Grant{ID: typed.Grant()})
+		grants = append(grants, grantToEnd{ID: typed.Grant()})
 	}
 	return grants
 }
@@ -114,8 +121,8 @@ func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now state
 //
 // The returned endJSON describes the first grant that was ended. On error, only its Grant field is set, and names the
 // grant that could not be ended.
-func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, grants []broker.Grant, mayBeEnded bool) (endJSON, error) {
-	open := lists.Keep(grants, func(g broker.Grant) bool { return g.Ended == nil })
+func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, grants []grantToEnd, mayBeEnded bool) (endJSON, error) {
+	open := lists.Keep(grants, func(g grantToEnd) bool { return !g.isEnded })
 	if len(open) == 0 {
 		open = grants[:1]
 	}
@@ -147,7 +154,7 @@ func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, gran
 
 // reportEnd waits for hosts to confirm that the grants have ended, and warns about any access that remains. It fails if
 // some host has not confirmed, unless the user chose not to wait.
-func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out endJSON, grants []broker.Grant, timeout time.Duration,
+func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out endJSON, grants []grantToEnd, timeout time.Duration,
 	flags EndFlags) error {
 	watcher := endWatcher{id: out.Grant}
 	if !c.JSON() {

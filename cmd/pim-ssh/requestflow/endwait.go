@@ -155,7 +155,7 @@ func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.
 //
 // It returns the result for the first grant whose end stays unconfirmed. If all are confirmed, it returns the result
 // for w's grant.
-func (w *endWatcher) awaitAll(ctx context.Context, c *cli.Connection, grants []broker.Grant, timeout time.Duration,
+func (w *endWatcher) awaitAll(ctx context.Context, c *cli.Connection, grants []grantToEnd, timeout time.Duration,
 	once bool) requestview.Confirmation {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

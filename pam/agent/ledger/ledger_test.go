@@ -134,7 +134,7 @@ func TestReasonsToStopAreIndependent(t *testing.T) {
 	l.setStop(sudoUnsafe-1, nil)
 	l.SetSudoError(errors.New("sudo is too old"))
 	g, _ := l.Lookup(stem)
-	if s := l.Snapshot(); s.MayOpen(g.Grant) != nil || s.WhyWithheld(finding.Logins, g.Grant) != nil || s.WhyWithheld(finding.Sudo, g.Grant) == nil {
+	if s := l.Snapshot(); s.MayOpen(g.Grant) != nil || s.WhyWithheld(finding.Logins, g.Scope) != nil || s.WhyWithheld(finding.Sudo, g.Scope) == nil {
 		t.Errorf("an old sudo must stop sudo alone: stopped by %v, sudo by %v", s.Stopped, s.SudoError)
 	}
 }

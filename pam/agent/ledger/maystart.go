@@ -70,7 +70,7 @@ func (s Snapshot) MayStartPart(part finding.Part, g broker.Grant) error {
 	if err := s.MayStart(g); err != nil {
 		return err
 	}
-	return s.WhyWithheld(part, g)
+	return s.WhyWithheld(part, g.Scope)
 }
 
 // MayOpen returns an error if the agent may not set up a grant on this host now. Unlike MayStart, it does not require
@@ -79,7 +79,7 @@ func (s Snapshot) MayOpen(g broker.Grant) error {
 	if err := s.checkGranting(); err != nil {
 		return err
 	}
-	if err := s.WhyRoleWithheld(g); err != nil {
+	if err := s.WhyRoleWithheld(g.Scope); err != nil {
 		return err
 	}
 	return g.LiveOn(s.Host, s.Now())
@@ -97,7 +97,7 @@ func (s Snapshot) MayExtend(extension broker.Grant) error {
 	case extension.Newest > s.Now().Add(broker.MaxAhead):
 		return errors.New("its request or one of its approvals is dated in the future")
 	}
-	return s.WhyRoleWithheld(extension)
+	return s.WhyRoleWithheld(extension.Scope)
 }
 
 // checkGranting returns an error if no grant at all may start here now.

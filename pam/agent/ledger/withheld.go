@@ -69,7 +69,7 @@ func (f Findings) Parts() []string {
 
 // WhyRoleWithheld returns an error if a grant is blocked entirely, because grants can be bypassed on this host and its
 // role has "on_finding: withhold".
-func (s Snapshot) WhyRoleWithheld(g broker.Grant) error {
+func (s Snapshot) WhyRoleWithheld(g broker.Scope) error {
 	if s.Findings.Past == nil || s.Chain.Current().Roles[g.Role].OnFinding != policy.OnFindingWithhold {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (s Snapshot) WhyRoleWithheld(g broker.Grant) error {
 //
 // There is an exception for a grant that allows any command as root: an unauthorised sudo rule does not block its sudo.
 // That user gains nothing from the rule, and can use sudo to remove it.
-func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
+func (s Snapshot) WhyWithheld(part finding.Part, g broker.Scope) error {
 	why := s.Findings.Withheld[part]
 	if part == finding.Sudo {
 		if allowsAll(g) {
@@ -100,7 +100,7 @@ func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
 	return fmt.Errorf("%s is blocked on this host: %w", partNames[part], why)
 }
 
-func allowsAll(g broker.Grant) bool { return slices.ContainsFunc(g.Sudo, policy.IsFullRoot) }
+func allowsAll(g broker.Scope) bool { return slices.ContainsFunc(g.Sudo, policy.IsFullRoot) }
 
 // FindingError is the error for access that is blocked because of a finding.
 type FindingError struct{ Finding finding.Finding }
@@ -120,7 +120,7 @@ func (f Findings) WhyAccountWithheld(account statement.Account, g broker.Grant) 
 // withholdsAccount reports whether a finding blocks a grant from using an account. Grants with full root are exempt,
 // because their holders can run anything anyway.
 func withholdsAccount(f finding.Finding, account statement.Account, g broker.Grant) bool {
-	return f.Where == string(account) && f.Kind != finding.Unread && !f.Accepted && f.Withholds.Has(finding.OneAccount) && !allowsAll(g)
+	return f.Where == string(account) && f.Kind != finding.Unread && !f.Accepted && f.Withholds.Has(finding.OneAccount) && !allowsAll(g.Scope)
 }
 
 // WithholdsAccountOf reports whether a finding blocks an account that the grant needs for the given kind of access.

@@ -35,7 +35,7 @@ func TestAFindingWithholdsOnlyItsPart(t *testing.T) {
 	} {
 		s := Snapshot{Findings: NewFindings([]finding.Finding{c.found})}
 		for _, part := range []finding.Part{finding.Logins, finding.Sudo, finding.Groups} {
-			if err := s.WhyWithheld(part, c.grant); (err != nil) != slices.Contains(c.want, part) {
+			if err := s.WhyWithheld(part, c.grant.Scope); (err != nil) != slices.Contains(c.want, part) {
 				t.Errorf("%+v, %s of %v: %v", c.found, part, c.grant.Sudo, err)
 			}
 		}
@@ -83,12 +83,12 @@ func TestABypassWithholdsOnlyRolesThatAskForIt(t *testing.T) {
 	s := Snapshot{Chain: d.Chain, Findings: NewFindings([]finding.Finding{{Kind: finding.Unread}, first, second})}
 	s.Wall = statement.Time(1).Std()
 	root := broker.Grant{Role: "root", Expires: 2}
-	for _, err := range []error{s.MayOpen(root), s.WhyRoleWithheld(root), s.WhyWithheld(finding.Logins, root)} {
+	for _, err := range []error{s.MayOpen(root), s.WhyRoleWithheld(root.Scope), s.WhyWithheld(finding.Logins, root.Scope)} {
 		if err == nil || !strings.Contains(err.Error(), "first") {
 			t.Errorf("want the first finding, got %v", err)
 		}
 	}
-	if err := s.WhyRoleWithheld(broker.Grant{Role: "db-admin"}); err != nil {
+	if err := s.WhyRoleWithheld(broker.Scope{Role: "db-admin"}); err != nil {
 		t.Error(err)
 	}
 	if s.MayExtend(root) == nil {

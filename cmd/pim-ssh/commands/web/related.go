@@ -58,7 +58,7 @@ func (s *server) readRelated(ctx context.Context, c *cli.Connection, of subject)
 
 // coversHost reports whether a request or grant is for a host, by its name or by its labels.
 func coversHost(doc *policy.Document, s requestview.Summary, name statement.HostName, labels map[string]string) bool {
-	return broker.Selects(broker.Grant{Hosts: s.Hosts, Labels: s.Labels, Reach: doc.Roles[s.Role].Hosts}, name, labels)
+	return broker.Scope{Hosts: s.Hosts, Labels: s.Labels, Reach: doc.Roles[s.Role].Hosts}.Selects(name, labels)
 }
 
 // newSummaryList is like layout.NewSummaryList, but also filters by host if the URL has a "host" parameter. A host's
