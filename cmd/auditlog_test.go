@@ -16,7 +16,7 @@ var copiesTheLog = []string{"cmd/pim-ssh/commands/cluster/backup.go", "cmd/pim-s
 // view of earlier grants itself, because that is part of its released API.
 func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 	packages := []string{"pim-ssh/broker/auditlog/tiles", "pim-ssh/broker/auditlog/verifylog", "golang.org/x/mod/sumdb/..."}
-	methods := []string{"Record", "RecordOnce", "EventsFor", "Carryover", "Pieces", "Source"}            // of api.Client and reader.Log
+	methods := []string{"Record", "RecordOnce", "EventsFor", "Carryover", "Pieces", "Source"}            // of api.Client, auditquery and reader.Log
 	aboutAGrant := []string{"Activity", "ActivityWithoutEnds", "Earlier", "EarlyEnd", "UnconfirmedEnds"} // of api.Client and client.Client
 	functions := []string{"Open", "Extends", "ProvenHashes", "TilePath", "PathCheckpoint", "Source"}
 	all, fset := sources(t)
@@ -39,7 +39,7 @@ func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 					(slices.Contains(aboutAGrant, called.Sel.Name) && s.path != "broker/client/earlier.go"))
 			case *ast.SelectorExpr:
 				x, is := n.X.(*ast.Ident)
-				isRaw = is && hasTrees && x.Name == "audit" && slices.Contains(functions, n.Sel.Name)
+				isRaw = is && hasTrees && x.Name == "logtree" && slices.Contains(functions, n.Sel.Name)
 				if view, is := n.X.(*ast.SelectorExpr); is {
 					isRaw = view.Sel.Name == "GrantView" && n.Sel.Name == "EndedOn"
 				}

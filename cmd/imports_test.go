@@ -15,15 +15,58 @@ type prohibition struct {
 	why               string // printed when the rule is broken
 }
 
-// prohibitions lists the import rules.
+// layers lists the layers of broker/, lowest first. A package may depend only on its own layer and on lower ones. A
+// prohibition also keeps client and auditor from importing server.
+var layers = [][]string{
+	{"broker/lib/..."},
+	{"broker", "broker/statement/...", "broker/policy/...", "broker/protocol/..."},
+	{"broker/policyfile/..."},
+	{"broker/rules/..."},
+	{"broker/auditlog/..."},
+	{"broker/api/..."},
+	{"broker/server/..."},
+	{"broker/client/..."},
+	{"broker/auditor/..."},
+}
+
+// hostLayers is how many of the layers pim-hostd may link. It runs as root, so it must link as little as possible.
+const hostLayers = 2
+
+func TestPackagesDependOnlyOnLowerLayers(t *testing.T) {
+	layerOf := func(path string) int {
+		return slices.IndexFunc(layers, func(layer []string) bool { return matches(layer, path) })
+	}
+	for _, p := range listPackages(t) {
+		highest := layerOf(p.path)
+		switch {
+		case p.path == "cmd/pim-hostd":
+			highest = hostLayers - 1
+		case !matches([]string{"broker/..."}, p.path) || slices.Contains(testSupport, p.path):
+			continue
+		case highest < 0:
+			t.Errorf("%s is in no layer: move it into one of the folders of broker/", p.path)
+			continue
+		}
+		for _, used := range p.links {
+			if layerOf(used) > highest {
+				t.Errorf("%s must not depend on %s, which is in a higher layer: move what it needs to %v or lower",
+					p.path, used, layers[highest])
+			}
+		}
+	}
+}
+
+// prohibitions lists the import rules that do not follow from the layers.
 var prohibitions = []prohibition{{
 	who: []string{"cmd/pim-hostd"}, linked: true,
-	what: []string{"net/http/...", "crypto/tls", "broker/api", "broker/client", "github.com/prometheus/..."},
+	what: []string{"net/http/...", "crypto/tls", "github.com/prometheus/..."},
 	why:  "pim-hostd runs as root, so it must not link HTTP or TLS code; pim-uplink talks to brokers and serves metrics",
 }, {
-	who: []string{"cmd/pim-hostd"}, linked: true,
-	what: []string{"broker/rules/alert", "broker/rules/summary", "broker/rules/event", "broker/rules/fsm", "broker/policy/*", "cmd/pim-ssh/..."},
-	why:  "pim-hostd runs as root, so it must not link the code for the audit log, alerts, policy editing or the CLI",
+	who: []string{"cmd/pim-hostd"}, linked: true, what: []string{"cmd/pim-ssh/..."},
+	why: "pim-hostd runs as root, so it must not link the CLI",
+}, {
+	who: []string{"cmd/pim-uplink"}, linked: true, what: []string{"broker/policyfile/...", "broker/rules/...", "broker/auditlog/..."},
+	why: "pim-uplink only carries messages; put a call whose answer needs these packages in broker/api/auditquery",
 }, {
 	who: []string{"cmd/pim-uplink", "cmd/pim-keyfetch"}, linked: true,
 	what: []string{"pam/agent", "pam/agent/ledger", "pam/storage", "pam/enforce"},
@@ -46,8 +89,8 @@ var prohibitions = []prohibition{{
 	why: "broker/ must not depend on cluster/; connect the two in cmd/pim-brokerd (see wire.go)",
 }, {
 	who: []string{"broker/client"}, linked: true,
-	what: []string{"broker/rules/fsm", "broker/server", "github.com/spf13/cobra", "golang.org/x/term", "flag"},
-	why:  "third-party programs import broker/client, so it must not pull in server, flag or terminal code",
+	what: []string{"broker/rules/fsm", "github.com/spf13/cobra", "golang.org/x/term", "flag"},
+	why:  "third-party programs import broker/client, so it must not pull in the state machine, flag or terminal code",
 }, {
 	who: []string{"..."}, except: []string{"broker/server", "cmd/pim-brokerd"}, what: []string{"certs/signer"},
 	why: "only the broker may use a CA's private key",
@@ -59,9 +102,6 @@ var prohibitions = []prohibition{{
 	who:  []string{"broker/policyfile"},
 	what: []string{"github.com/goccy/go-yaml", "github.com/goccy/go-yaml/lexer", "github.com/goccy/go-yaml/parser"},
 	why:  "only broker/lib/yamlfile parses YAML, so that every file gets the same limits",
-}, {
-	who: []string{"broker/lib/yamlfile"}, linked: true, what: []string{"broker/policy/..."},
-	why: "pim-hostd reads host.yaml with broker/lib/yamlfile, and must not link the policy editing code",
 }, {
 	who: []string{"..."}, except: []string{"cmd/pim-ssh/commands/login", "cmd/pim-ssh/sso"},
 	what: []string{"github.com/coreos/go-oidc/...", "golang.org/x/oauth2/...", "github.com/zitadel/..."},
@@ -102,6 +142,21 @@ func TestImportsBreakNoProhibition(t *testing.T) {
 		}
 		if !applied {
 			t.Errorf("no package matches %v, so update or delete this rule: %s", rule.who, rule.why)
+		}
+	}
+}
+
+// A pattern that a move has left without a match would forbid nothing.
+func TestImportRulesNameExistingPackages(t *testing.T) {
+	patterns := slices.Concat(layers...)
+	for _, rule := range prohibitions {
+		patterns = slices.Concat(patterns, rule.who, rule.except, rule.what)
+	}
+	all := listPackages(t)
+	for _, pattern := range patterns {
+		isOurs := matches([]string{"broker/...", "certs/...", "cluster/...", "cmd/...", "pam/..."}, pattern)
+		if isOurs && !slices.ContainsFunc(all, func(p listedPackage) bool { return matches([]string{pattern}, p.path) }) {
+			t.Errorf("no package matches %s, so update or delete that pattern", pattern)
 		}
 	}
 }
