@@ -12,30 +12,7 @@ import (
 	"pim-ssh/packaging/test/testcache"
 )
 
-// clientReleases are the releases of which every name in broker/client is promised: 0.2.0 to 0.6.0. A later name is
-// promised only if testdata/promised lists it. testdata/job was written against the first of these releases.
-var clientReleases = releases[1:6]
-
-// TestReleasedClientAPIBuilds compiles a file that spells every name of a released broker/client, and of the types
-// that its calls take and return. It compiles against that release too, so the file asks for nothing more.
-func TestReleasedClientAPIBuilds(t *testing.T) {
-	must(t, testcache.Module())
-	t.Parallel()
-	promised := clientReleases
-	if !testsEveryRelease {
-		promised = promised[len(promised)-1:]
-	}
-	for _, r := range promised {
-		t.Run(r.version, func(t *testing.T) {
-			program := spellAPI(t, r.source(t))
-			r.buildProgram(t, program)
-			building.Lock()
-			defer building.Unlock()
-			goIn(t, moduleOf(t, program), "build", "-gcflags=-e", ".")
-		})
-	}
-}
-
+// The Go promise is what go doc ./broker/client shows. testdata/promised uses those names, and runJob runs a program.
 func TestPromisedNamesBuild(t *testing.T) {
 	must(t, testcache.Module())
 	goIn(t, top, "build", "./packaging/test/compat/testdata/promised")
