@@ -56,7 +56,7 @@ type EventLog struct {
 	db       *bbolt.DB
 	archived archived
 	// Events from this index on are read from events.db. Earlier ones are in compressed files or archived. It is a
-	// multiple of audit.Width.
+	// multiple of logtree.Width.
 	tail uint64
 }
 
