@@ -27,9 +27,9 @@
 //
 // If the environment variable PIM_SSH_PROXY names an HTTP proxy, the client connects to brokers through it.
 //
-// Later releases stay compatible with the names that go doc shows on this page and that the package's examples use. The
-// import paths of this package and of broker, api, policy and statement stay too. The rest of the module's Go API may
-// change.
+// Later releases stay compatible with the names that "go doc ./broker/client" shows and that the package's examples use.
+// The import paths of this package and of broker, api, policy and statement stay too. The rest of the module's Go API
+// may change.
 //
 // The module path is pim-ssh, which the go command cannot download, so a program's go.mod must point to a copy of this
 // repository:

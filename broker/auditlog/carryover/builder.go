@@ -88,7 +88,7 @@ func (b *Builder) tidy() (tiles.Edge, error) {
 	return edge, err
 }
 
-// Snapshot returns the archive snapshot of the events added so far. Their number must be a multiple of audit.Width.
+// Snapshot returns the archive snapshot of the events added so far. Their number must be a multiple of logtree.Width.
 // They must also not stop midway through the events that one state machine command produced. The Builder can still be
 // used afterwards.
 func (b *Builder) Snapshot() (*Snapshot, error) {
