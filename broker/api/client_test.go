@@ -20,6 +20,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/ports"
 )
@@ -235,7 +236,7 @@ func TestMalformedStreamsEnd(t *testing.T) {
 		"half a line":         `{"beat":"2026-11-23T08:00:00Z"`,
 		"no JSON":             "beat\n",
 		"an unknown kind":     `{"index":1,"grant":"root"}` + "\n",
-		"a line without end":  strings.Repeat("x", MaxFrame+2),
+		"a line without end":  strings.Repeat("x", watch.MaxFrame+2),
 		"an empty frame":      "{}\n",
 		"a checkpoint alone":  `{"index":1,"checkpoint":"pim-ssh/"}` + "\n",
 		"a checkpoint astray": `{"event":{},"checkpoint":"pim-ssh/"}` + "\n",

@@ -15,6 +15,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hoststate"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 )
 
@@ -78,7 +79,7 @@ func streaming(parts ...string) func(net.Conn, *tls.Config) {
 		conn.Read(make([]byte, 4096))
 		io.WriteString(conn, "HTTP/1.1 200 OK\r\n\r\n")
 		for _, part := range parts {
-			time.Sleep(BeatEvery * time.Second)
+			time.Sleep(watch.BeatEvery * time.Second)
 			io.WriteString(conn, part)
 		}
 		frozen(plain, nil)

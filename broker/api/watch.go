@@ -13,18 +13,6 @@ import (
 	"pim-ssh/broker/protocol/watch"
 )
 
-// Aliases for the frame types of a watch stream, kept for programs written against earlier releases.
-type (
-	Frame      = watch.Frame
-	EndedFrame = watch.EndedFrame
-)
-
-// Aliases for the limits of a watch stream, kept for programs written against earlier releases.
-const (
-	BeatEvery = watch.BeatEvery
-	MaxFrame  = watch.MaxFrame
-)
-
 // HeaderPolicy, in a host's watch request, is the hash of the host's newest policy revision. A host that sends it gets
 // revisions in packed form and, if the broker knows that revision, only the newer ones.
 const HeaderPolicy = "PIM-Policy"
@@ -96,7 +84,7 @@ func (c *Client) openStream(ctx context.Context, after *uint64,
 
 // frozenAfter is how long a host's stream may be silent before the host gives up on the broker. It is the heartbeat
 // interval plus three seconds, which gives the broker time to reach a leader even during an election.
-const frozenAfter = (BeatEvery + 3) * time.Second
+const frozenAfter = (watch.BeatEvery + 3) * time.Second
 
 // silenceLimit cancels a stream whose broker is frozen. It limits each read and not each frame, so that a large frame
 // can still arrive over a slow link.
@@ -113,10 +101,10 @@ func (s silenceLimit) Read(b []byte) (int, error) {
 
 // Next waits for the next frame. It fails when the stream ends or stays silent for too long, and with a
 // *watch.BadFrame when it sends something malformed.
-func (s *Stream) Next() (Frame, error) {
+func (s *Stream) Next() (watch.Frame, error) {
 	line, err := s.NextLine()
 	if err != nil {
-		return Frame{}, err
+		return watch.Frame{}, err
 	}
 	frame, err := watch.Parse(line)
 	if frame.Index != nil {
@@ -136,13 +124,13 @@ func (s *Stream) NextLine() ([]byte, error) {
 	return line, nil
 }
 
-// line reads one line. A line longer than MaxFrame is truncated, but still exceeds MaxFrame so that the caller can
+// line reads one line. A line longer than watch.MaxFrame is truncated, but still exceeds watch.MaxFrame so that the caller can
 // tell.
 func (s *Stream) line() ([]byte, error) {
 	var line []byte
 	for {
 		part, err := s.lines.ReadSlice('\n')
-		if len(line) <= MaxFrame {
+		if len(line) <= watch.MaxFrame {
 			line = append(line, part...)
 		}
 		switch {

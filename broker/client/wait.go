@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/protocol/idtoken"
+	"pim-ssh/broker/protocol/watch"
 )
 
 // Wait waits until a request is approved, and returns it with its grant. If the request is denied, withdrawn or
@@ -118,7 +119,7 @@ func (w *Changes) open(ctx context.Context) error {
 
 // grown reports whether a heartbeat from the broker shows that the audit log has grown. It is always false unless the
 // caller asked for other users' activity (w.Others).
-func (w *Changes) grown(frame api.Frame) bool {
+func (w *Changes) grown(frame watch.Frame) bool {
 	if !w.Others || frame.Index == nil || *frame.Index == w.reached {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/packaging/test/wait"
 )
 
@@ -71,7 +72,7 @@ func TestOnlyTilesOfTheRecordAreServed(t *testing.T) {
 // Beats to people have none, nor beats before the first checkpoint.
 func TestBeatsToHostsHaveTheCheckpoint(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	beat := func(client *api.Client) api.Frame {
+	beat := func(client *api.Client) watch.Frame {
 		stream, err := client.Watch(t.Context(), nil)
 		s.must(err)
 		defer stream.Close()
@@ -125,7 +126,7 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 			stream, err := s.hostClient("db1").Watch(ctx, nil)
 			s.must(err)
 			defer stream.Close()
-			var frame api.Frame
+			var frame watch.Frame
 			for frame.Beat == 0 {
 				frame, err = stream.Next()
 				s.must(err)

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// blocksPerFrame keeps a frame below api.MaxFrame even if every signed message has the maximum size.
+// blocksPerFrame keeps a frame below watch.MaxFrame even if every signed message has the maximum size.
 const blocksPerFrame = 32
 
 // blockLog collects the signed messages that block and unblock keys, so that they can be sent to hosts. It must read
@@ -107,7 +107,7 @@ func (s *Server) followBlocks() {
 			s.log.Error("cannot read the audit log, so hosts will not receive newly blocked keys", "index", next, "error", err)
 			end = next
 			grown = nil
-			again = time.After(api.BeatEvery * time.Second)
+			again = time.After(watch.BeatEvery * time.Second)
 		case end > next:
 			again = time.After(0)
 		case changed:
@@ -235,7 +235,7 @@ func (st *stream) sendBlocks() (<-chan struct{}, error) {
 			frame.Keys = append(frame.Keys, b.KeyStatement)
 			feed.next = b.index + 1
 		}
-		if err := st.write([]api.Frame{{Blocks: &frame}}); err != nil {
+		if err := st.write([]watch.Frame{{Blocks: &frame}}); err != nil {
 			return nil, err
 		}
 		due = due[len(frame.Keys):]

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 )
 
@@ -31,7 +31,7 @@ func (s *encodedPolicies) policy(proof statement.Proof, unpack policy.Chain) ([]
 
 // frame returns a stream frame as one line of JSON. If the unpack argument is a non-zero Chain, a packed policy
 // revision is first expanded.
-func (s *encodedPolicies) frame(frame api.Frame, unpack policy.Chain) ([]byte, error) {
+func (s *encodedPolicies) frame(frame watch.Frame, unpack policy.Chain) ([]byte, error) {
 	line := func() ([]byte, error) {
 		if frame.Policy != nil {
 			frame.Policy = new(unpack.Whole(*frame.Policy))

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/mailbox"
@@ -228,9 +229,9 @@ func (s *testBroker) endOf(person statement.Person, grant broker.GrantID, how st
 }
 
 // frames reads the next n frames of a stream, and skips heartbeats.
-func (s *testBroker) frames(stream *api.Stream, n int) []api.Frame {
+func (s *testBroker) frames(stream *api.Stream, n int) []watch.Frame {
 	s.t.Helper()
-	var frames []api.Frame
+	var frames []watch.Frame
 	for len(frames) < n {
 		frame, err := stream.Next()
 		s.must(err)

@@ -5,15 +5,15 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 )
 
 // receivedFrames is the set of things that a host has learned from the frames of its streams.
 type receivedFrames map[string]bool
 
-func (k receivedFrames) add(f api.Frame) {
+func (k receivedFrames) add(f watch.Frame) {
 	switch {
 	case f.Policy != nil:
 		k["policy "+f.Policy.Hash().String()] = true
@@ -29,7 +29,7 @@ func (k receivedFrames) add(f api.Frame) {
 
 // untilHeartbeat reads a host's stream up to its first heartbeat. It returns the frames before it, and the index in the
 // heartbeat.
-func (s *testBroker) untilHeartbeat(host statement.HostName, after *uint64) (frames []api.Frame, reached uint64) {
+func (s *testBroker) untilHeartbeat(host statement.HostName, after *uint64) (frames []watch.Frame, reached uint64) {
 	s.t.Helper()
 	stream, err := s.hostClient(host).Watch(s.t.Context(), after)
 	s.must(err)

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
@@ -108,8 +109,8 @@ func (s *lastSeen) since(oldest statement.Time) (hosts int) {
 // openingFrames returns the frames that bring a host up to date when its stream starts: the policy revisions that it
 // may lack, and the proofs of its unexpired grants. Grants that were ended early are included, because a host that lost
 // its disk must learn again that they have ended.
-func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []api.Frame {
-	frames := []api.Frame{}
+func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []watch.Frame {
+	frames := []watch.Frame{}
 	// RevisionOf returns 0 if the host's revision is not in our history. The host is then sent all revisions, so that
 	// it can detect the fork.
 	known := state.Chain().RevisionOf(h.newest)
@@ -118,30 +119,30 @@ func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []api.Frame {
 		known = state.RevisionAfter(seen)
 	}
 	for _, proof := range state.Chain().Packed(known) {
-		frames = append(frames, api.Frame{Policy: &proof})
+		frames = append(frames, watch.Frame{Policy: &proof})
 	}
 	if h.removal != nil {
 		h.removalSent = true
-		return append(frames, api.Frame{Removal: h.removal})
+		return append(frames, watch.Frame{Removal: h.removal})
 	}
 
 	frames = append(frames, h.resumingFrames(state)...)
 	if announced, is := state.Announced(); is && h.knownRules >= feature.AnnouncementsToHosts {
-		frames = append(frames, api.Frame{Announced: &announced.Proof})
+		frames = append(frames, watch.Frame{Announced: &announced.Proof})
 	}
 	return append(frames, h.listFrames(state, state.RequestsAt(h.host))...)
 }
 
 // listFrames returns a frame for each grant that the host could still honour, and for each ended request that it must
 // keep refusing.
-func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frames []api.Frame) {
+func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frames []watch.Frame) {
 	for _, r := range requests {
 		wasStopped := r.State == broker.StateExpired && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke
 		switch {
 		case r.Grant != nil && h.needsGrant(state, r) && !isTooNew(r.Body, h.knownRules):
-			frames = append(frames, api.Frame{Dossier: &r.Dossier})
+			frames = append(frames, watch.Frame{Dossier: &r.Dossier})
 		case wasStopped || r.State == broker.StateWithdrawn || r.State == broker.StateDenied:
-			frames = append(frames, api.Frame{Ended: endedOf(r)})
+			frames = append(frames, watch.Frame{Ended: endedOf(r)})
 		}
 	}
 	return frames
@@ -153,7 +154,7 @@ func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frame
 //
 // Each frame carries the index of the event just before the revision. If the stream breaks before the revision arrives,
 // the host resumes from that index, and so gets all these frames again.
-func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame {
+func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []watch.Frame {
 	adopted, isRevision := ev.(*event.PolicyAdopted)
 	if !isRevision || h.removal != nil {
 		return nil
@@ -182,19 +183,19 @@ func (h *hostReader) canResume(events uint64) bool { return events <= batch && h
 
 // resumingFrames returns a frame that tells the host about the brokers' latest restore from backup, if there was one.
 // The host needs to know, because events that it has already seen may no longer be in the audit log.
-func (h *hostReader) resumingFrames(state *fsm.State) []api.Frame {
+func (h *hostReader) resumingFrames(state *fsm.State) []watch.Frame {
 	epoch := state.Epoch()
 	if epoch.Number == 0 {
 		return nil
 	}
-	return []api.Frame{{Restore: &epoch.Proof}}
+	return []watch.Frame{{Restore: &epoch.Proof}}
 }
 
 // readLog does nothing, because a host's stream needs only the state and not the audit log.
 func (h *hostReader) readLog(context.Context) error { return nil }
 
-func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
-	var frames []api.Frame
+func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]watch.Frame, error) {
+	var frames []watch.Frame
 	for _, event := range events {
 		frame, ours := h.frame(state, event)
 		if !ours || (h.removal != nil && frame.Policy == nil && frame.Removal == nil) {
@@ -256,40 +257,40 @@ func requestOf(ev event.Event) (broker.Stem, bool) {
 //
 // Keep it consistent with audienceOf. A stream skips an event if its host is not in audienceOf(ev), so frame must
 // return false in that case too.
-func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
+func (h *hostReader) frame(state *fsm.State, ev event.Event) (watch.Frame, bool) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		if packed := state.Chain().Until(e.Revision).Packed(e.Revision - 1); len(packed) > 0 {
-			return api.Frame{Policy: &packed[0]}, true
+			return watch.Frame{Policy: &packed[0]}, true
 		}
-		return api.Frame{Policy: &e.Proof}, true
+		return watch.Frame{Policy: &e.Proof}, true
 	case *event.PolicyAnnounced:
-		return api.Frame{Announced: &e.Proof}, h.knownRules >= feature.AnnouncementsToHosts
+		return watch.Frame{Announced: &e.Proof}, h.knownRules >= feature.AnnouncementsToHosts
 	case *event.EpochBegun:
-		return api.Frame{Restore: &e.Proof}, true
+		return watch.Frame{Restore: &e.Proof}, true
 	case *event.HostRemoved:
-		return api.Frame{Removal: &e.Proof}, h.removal != nil && h.removal.Hash() == e.Proof.Hash()
+		return watch.Frame{Removal: &e.Proof}, h.removal != nil && h.removal.Hash() == e.Proof.Hash()
 	}
 
 	stem, isOfRequest := requestOf(ev)
 	if !isOfRequest {
-		return api.Frame{}, false
+		return watch.Frame{}, false
 	}
 	r, held := state.Request(stem.Request()) // a request that is no longer in the state ended long ago
 	if !held || !state.Concerns(r, h.host) {
-		return api.Frame{}, false
+		return watch.Frame{}, false
 	}
 
 	switch ev.(type) {
 	case *event.GrantOpened, *event.CertificateIssued:
-		return api.Frame{Dossier: &r.Dossier}, !isTooNew(r.Body, h.knownRules)
+		return watch.Frame{Dossier: &r.Dossier}, !isTooNew(r.Body, h.knownRules)
 	}
-	return api.Frame{Ended: endedOf(r)}, true
+	return watch.Frame{Ended: endedOf(r)}, true
 }
 
 // endedOf is the frame for a request that was withdrawn or denied, or whose grant was ended.
-func endedOf(r fsm.Request) *api.EndedFrame {
-	frame := &api.EndedFrame{Request: r.Dossier.Request.Hash(), How: broker.EndedByWithdraw, At: r.ClosedAt}
+func endedOf(r fsm.Request) *watch.EndedFrame {
+	frame := &watch.EndedFrame{Request: r.Dossier.Request.Hash(), How: broker.EndedByWithdraw, At: r.ClosedAt}
 	if r.Dossier.Ended != nil {
 		frame.How = r.Dossier.Ended.How
 		frame.At = r.Dossier.Ended.At

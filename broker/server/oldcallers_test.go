@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 )
 
@@ -78,7 +79,7 @@ func TestNewerFieldsAreLeftOutAtAnyDepthOfACopy(t *testing.T) {
 }
 
 // openingFramesFor returns what db1 gets on a new stream, up to the first heartbeat, if it knows only these rules.
-func (s *testBroker) openingFramesFor(rules int) (frames []api.Frame) {
+func (s *testBroker) openingFramesFor(rules int) (frames []watch.Frame) {
 	s.t.Helper()
 	own, err := api.SelfSigned(rand.Reader, s.hosts["db1"])
 	s.must(err)
@@ -92,7 +93,7 @@ func (s *testBroker) openingFramesFor(rules int) (frames []api.Frame) {
 	defer response.Body.Close()
 	lines := jsontext.NewDecoder(response.Body)
 	for {
-		var frame api.Frame
+		var frame watch.Frame
 		s.must(json.UnmarshalDecode(lines, &frame))
 		frames = append(frames, frame)
 		if frame.Beat != 0 {

@@ -6,6 +6,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/protocol/invite"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 )
 
@@ -32,7 +33,7 @@ func TestAHostGetsOnlyTheRevisionsThatItMayLack(t *testing.T) {
 		s.must(err)
 		defer frames.Close()
 		var whole, packed int
-		for frame := (api.Frame{}); frame.Beat == 0; {
+		for frame := (watch.Frame{}); frame.Beat == 0; {
 			frame, err = frames.Next()
 			s.must(err)
 			switch {

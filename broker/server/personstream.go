@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/summary"
@@ -48,7 +48,7 @@ func (p *personReader) checkAccess(state *fsm.State) error {
 }
 
 // openingFrames returns nil, because a user's stream starts with the first event.
-func (p *personReader) openingFrames(*fsm.State, uint64) []api.Frame { return nil }
+func (p *personReader) openingFrames(*fsm.State, uint64) []watch.Frame { return nil }
 
 // canResume always returns true. Unlike a host, a user cannot be sent a snapshot of the state, so their stream always
 // replays the events that they missed.
@@ -56,10 +56,10 @@ func (p *personReader) canResume(uint64) bool { return true }
 
 // resumingFrames returns nil. Hosts need a special frame about a restore from backup, but on a user's stream a restore
 // is an ordinary event.
-func (p *personReader) resumingFrames(*fsm.State) []api.Frame { return nil }
+func (p *personReader) resumingFrames(*fsm.State) []watch.Frame { return nil }
 
-func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
-	var frames []api.Frame
+func (p *personReader) frames(state *fsm.State, events []event.Event) ([]watch.Frame, error) {
+	var frames []watch.Frame
 	if !p.started && len(events) > 0 {
 		p.started = true
 		p.start = events[0].Head().Index
@@ -77,7 +77,7 @@ func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Fra
 		if err != nil {
 			return nil, err
 		}
-		frames = append(frames, api.Frame{Index: new(e.Head().Index), Event: leaf})
+		frames = append(frames, watch.Frame{Index: new(e.Head().Index), Event: leaf})
 	}
 	return frames, nil
 }

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/lib/inflight"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
@@ -309,7 +310,7 @@ func (s *Server) readState(ctx context.Context, ask func(*fsm.State) error) erro
 func (s *Server) Malformed() uint64 { return s.malformed.Load() }
 
 // ConnectedHosts returns how many hosts this broker served during the last three heartbeat intervals.
-func (s *Server) ConnectedHosts() int { return s.lastSeen.since(s.now().Add(-3 * api.BeatEvery)) }
+func (s *Server) ConnectedHosts() int { return s.lastSeen.since(s.now().Add(-3 * watch.BeatEvery)) }
 
 // ServeHTTP refuses paths that are not in canonical form, and routes all others.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/test/wait"
 )
@@ -93,7 +93,7 @@ func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T
 	}
 	late, err := s.hostClient("web1").Watch(t.Context(), nil)
 	s.must(err)
-	for which, frame := range map[string]api.Frame{"db1": s.frames(open, 2)[1], "web1": s.frames(late, 3)[2]} {
+	for which, frame := range map[string]watch.Frame{"db1": s.frames(open, 2)[1], "web1": s.frames(late, 3)[2]} {
 		if _, err := s.deployment.Chain.Advance(*frame.Policy); err != nil {
 			t.Errorf("%s cannot follow at once: %v", which, err)
 		}

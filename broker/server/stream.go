@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/lib/inflight"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/feature"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
@@ -117,18 +118,18 @@ type streamReader interface {
 	checkAccess(*fsm.State) error
 	// openingFrames returns frames that bring the reader up to date without replaying events, given how many events it
 	// has already seen.
-	openingFrames(state *fsm.State, seen uint64) []api.Frame
+	openingFrames(state *fsm.State, seen uint64) []watch.Frame
 	// canResume reports whether a client that missed this many events should have them replayed. If not, the client is
 	// sent the result of openingFrames instead.
 	canResume(events uint64) bool
 	// resumingFrames returns the frames to send first when a client resumes a stream, before the missed events are
 	// replayed.
-	resumingFrames(*fsm.State) []api.Frame
+	resumingFrames(*fsm.State) []watch.Frame
 	// frames converts consecutive events to frames. The given state already includes those events.
 	//
 	// The method runs under the state's lock, so it must not read the audit log. If it needs data from the log, it
 	// returns errReadLog. The caller then calls readLog and tries again.
-	frames(*fsm.State, []event.Event) ([]api.Frame, error)
+	frames(*fsm.State, []event.Event) ([]watch.Frame, error)
 	// readLog is called after frames has returned errReadLog, and loads the missing data from the audit log. It runs
 	// without the state's lock.
 	readLog(context.Context) error
@@ -243,7 +244,7 @@ type stream struct {
 
 // authorise checks that the client may read the stream, sets the index of the first event to send, and returns the
 // initial frames. It sends nothing, so the caller can still respond with an HTTP error.
-func (st *stream) authorise(ctx context.Context, after uint64, given bool) (opening []api.Frame, err error) {
+func (st *stream) authorise(ctx context.Context, after uint64, given bool) (opening []watch.Frame, err error) {
 	// Events before this index were archived and cannot be replayed. A user's stream skips them. A host that missed any
 	// of them is sent a listing of the current state instead.
 	first := st.server.cluster.First()
@@ -269,7 +270,7 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 
 // openAt returns frames that describe the current state to a host, and positions the stream at the next new event. A
 // user gets no such frames, so a user's stream starts at the oldest event that this broker holds.
-func (st *stream) openAt(state *fsm.State, seen uint64) []api.Frame {
+func (st *stream) openAt(state *fsm.State, seen uint64) []watch.Frame {
 	opening := st.reader.openingFrames(state, seen)
 	if opening != nil {
 		st.next = state.Index()
@@ -278,7 +279,7 @@ func (st *stream) openAt(state *fsm.State, seen uint64) []api.Frame {
 }
 
 // start sends the HTTP status and headers, followed by the stream's initial frames.
-func (st *stream) start(opening []api.Frame) error {
+func (st *stream) start(opening []watch.Frame) error {
 	st.out.Header().Set("Content-Type", "application/x-ndjson")
 	st.out.Header().Set("Cache-Control", "no-store")
 	st.out.WriteHeader(http.StatusOK)
@@ -324,7 +325,7 @@ func (st *stream) follow(ctx context.Context) error {
 		case <-grown:
 		case <-moreBlocks:
 		case address := <-st.copyAt:
-			return st.write([]api.Frame{{CopyAt: address}})
+			return st.write([]watch.Frame{{CopyAt: address}})
 		case <-beats.C:
 			due = st.lastView.number + 1
 			beats.Reset(untilNextHeartbeat(time.Now()))
@@ -336,11 +337,11 @@ func (st *stream) follow(ctx context.Context) error {
 	}
 }
 
-// untilNextHeartbeat returns the time until a stream's next heartbeat. That is about api.BeatEvery seconds, rounded so that
+// untilNextHeartbeat returns the time until a stream's next heartbeat. That is about watch.BeatEvery seconds, rounded so that
 // the heartbeat falls on a multiple of heartbeatGrid. Many streams then send their heartbeats at the same moment, and can
 // share one query to the leader.
 func untilNextHeartbeat(now time.Time) time.Duration {
-	return api.BeatEvery*time.Second - now.Sub(now.Truncate(heartbeatGrid))
+	return watch.BeatEvery*time.Second - now.Sub(now.Truncate(heartbeatGrid))
 }
 
 // stateView describes one read of the state: its sequence number in this stream, how many events the state had, and the
@@ -389,7 +390,7 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 }
 
 // framesFor checks that the client still has access, and converts events to the frames that the client may see.
-func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stateView) (frames []api.Frame,
+func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stateView) (frames []watch.Frame,
 	err error) {
 	read := st.server.cluster.ReadLinearizable
 	if _, isHost := st.reader.(*hostReader); isHost {
@@ -407,7 +408,7 @@ func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stat
 // sendHeartbeat sends a heartbeat, which tells the client how up to date it is: all events from before the heartbeat's timestamp
 // have been sent. The heartbeat also carries the index of the last such event, if there is one.
 func (st *stream) sendHeartbeat() error {
-	frame := api.Frame{Beat: st.sentView.at}
+	frame := watch.Frame{Beat: st.sentView.at}
 	if host, isHost := st.reader.(*hostReader); isHost {
 		frame.Checkpoint = st.server.newestCheckpoint()
 		frame.Rules = host.rules
@@ -416,11 +417,11 @@ func (st *stream) sendHeartbeat() error {
 	if st.next > 0 {
 		frame.Index = new(st.next - 1)
 	}
-	return st.write([]api.Frame{frame})
+	return st.write([]watch.Frame{frame})
 }
 
 // write sends frames, one per line. A reader that is too slow to accept them is disconnected.
-func (st *stream) write(frames []api.Frame) error {
+func (st *stream) write(frames []watch.Frame) error {
 	var unpack policy.Chain
 	if host, is := st.reader.(*hostReader); is && host.newest.IsZero() {
 		unpack = host.chain

@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
 )
@@ -152,7 +153,7 @@ func (a answer) problem() *broker.Error {
 // watch opens a host's watch stream at a broker and returns its frames. The channel is closed when the broker or the
 // caller ends the stream.
 func (c *Cluster) watch(ctx context.Context, at statement.BrokerName, key ed25519.PublicKey,
-	path string) (<-chan api.Frame, error) {
+	path string) (<-chan watch.Frame, error) {
 	l := c.brokers[at].process()
 	if l == nil {
 		return nil, network.ErrRefused
@@ -163,7 +164,7 @@ func (c *Cluster) watch(ctx context.Context, at statement.BrokerName, key ed2551
 	request := httptest.NewRequest(http.MethodGet, path, nil).WithContext(ctx)
 	request.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{PublicKey: key}}}
 	out := &frameWriter{life: l, ctx: ctx, lines: make(chan []byte, 64)}
-	frames := make(chan api.Frame, 64)
+	frames := make(chan watch.Frame, 64)
 
 	go func() {
 		defer cancel()
@@ -175,7 +176,7 @@ func (c *Cluster) watch(ctx context.Context, at statement.BrokerName, key ed2551
 		defer cancel()
 		defer close(frames)
 		for line := range out.lines {
-			var frame api.Frame
+			var frame watch.Frame
 			if err := statement.DecodeStrict(line, &frame); err != nil {
 				return // the broker sent an error response instead of a frame
 			}

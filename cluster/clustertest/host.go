@@ -13,9 +13,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
 )
@@ -141,19 +141,19 @@ func (h *host) listenBriefly(ctx context.Context, at statement.BrokerName) {
 }
 
 // next waits for a frame for up to three heartbeat intervals, as a real host does.
-func (h *host) next(ctx context.Context, frames <-chan api.Frame) (api.Frame, bool) {
-	ctx, cancel := context.WithTimeout(ctx, 3*api.BeatEvery*time.Second)
+func (h *host) next(ctx context.Context, frames <-chan watch.Frame) (watch.Frame, bool) {
+	ctx, cancel := context.WithTimeout(ctx, 3*watch.BeatEvery*time.Second)
 	defer cancel()
 	select {
 	case frame, more := <-frames:
 		return frame, more
 	case <-ctx.Done():
-		return api.Frame{}, false
+		return watch.Frame{}, false
 	}
 }
 
 // apply updates the host's state from one frame.
-func (h *host) apply(frame api.Frame, opening bool, called int64, from statement.Time) {
+func (h *host) apply(frame watch.Frame, opening bool, called int64, from statement.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if frame.Index != nil {

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/fleet"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 )
 
@@ -191,7 +192,7 @@ func (r *testCluster) measureNonVotingBroker(enrolled []fleet.Host) map[string]f
 	connecting := r.cores(func() { hosts.Connect() })["b4"] * time.Since(start).Seconds()
 	idle := r.cores(idleFor(10 * time.Second))
 	// Long enough for each host to verify the audit log once.
-	busy := r.cores(busyFor(time.Minute + api.BeatEvery*time.Second))
+	busy := r.cores(busyFor(time.Minute + watch.BeatEvery*time.Second))
 	_, most := memory(r.t, b4.cmd.Process.Pid)
 	start = time.Now()
 	reconnecting := r.cores(func() { hosts.Reconnect() })["b4"] * time.Since(start).Seconds()

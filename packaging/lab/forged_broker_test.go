@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/test/wait"
@@ -253,7 +253,7 @@ var wrongAnswers = []wrongAnswer{
 	{"a stream of words", true, always(http.StatusOK, "granted: everything\n"), skippedFrame + "invalid character 'g'"},
 	{"a frame of an unknown kind", true, always(http.StatusOK, `{"grant":"root"}`+"\n"),
 		skippedFrame + "the frame must have exactly one kind of content"},
-	{"a line without end", true, always(http.StatusOK, string(bytes.Repeat([]byte("x"), api.MaxFrame+1))),
+	{"a line without end", true, always(http.StatusOK, string(bytes.Repeat([]byte("x"), watch.MaxFrame+1))),
 		"frame too large"},
 	{"a redirect", true, func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, "https://10.77.0.1:7444/", http.StatusFound)

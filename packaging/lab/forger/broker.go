@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
 )
 
@@ -29,7 +30,7 @@ type Broker struct {
 	mu        sync.Mutex
 	key       ed25519.PrivateKey
 	chain     []statement.Proof           // the policy revisions that it serves
-	shown     []api.Frame                 // replayed to every new stream, after the policies
+	shown     []watch.Frame               // replayed to every new stream, after the policies
 	streams   map[chan []byte]bool        // a queue of outgoing lines for each open stream
 	submitted []statement.Proof           // the signed messages that hosts have submitted
 	skew      statement.Seconds           // added to the time in heartbeats
@@ -154,7 +155,7 @@ func (b *Broker) openStream() (lines chan []byte, end func()) {
 	lines = make(chan []byte, 1024)
 	b.mu.Lock()
 	for _, p := range b.chain {
-		lines <- encodeFrame(api.Frame{Policy: &p})
+		lines <- encodeFrame(watch.Frame{Policy: &p})
 	}
 	for _, f := range b.shown {
 		lines <- encodeFrame(f)
@@ -206,17 +207,17 @@ func (b *Broker) ForgetShown() {
 }
 
 // Show sends a grant proof to every connected host, and again on every later stream.
-func (b *Broker) Show(d broker.Dossier) { b.sendFrame(api.Frame{Dossier: &d}, true) }
+func (b *Broker) Show(d broker.Dossier) { b.sendFrame(watch.Frame{Dossier: &d}, true) }
 
 // ShowPolicy sends a policy revision to every connected host, and again on every later stream.
-func (b *Broker) ShowPolicy(p statement.Proof) { b.sendFrame(api.Frame{Policy: &p}, true) }
+func (b *Broker) ShowPolicy(p statement.Proof) { b.sendFrame(watch.Frame{Policy: &p}, true) }
 
 // End tells the connected hosts that the grant in d has ended.
 func (b *Broker) End(d broker.Dossier, how broker.EndedHow) {
-	b.sendFrame(api.Frame{Ended: &api.EndedFrame{Request: d.Request.Hash(), How: how, At: brokertest.Now()}}, false)
+	b.sendFrame(watch.Frame{Ended: &watch.EndedFrame{Request: d.Request.Hash(), How: how, At: brokertest.Now()}}, false)
 }
 
-func (b *Broker) sendFrame(f api.Frame, replay bool) {
+func (b *Broker) sendFrame(f watch.Frame, replay bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if replay {
@@ -272,10 +273,10 @@ func (b *Broker) sendHeartbeats(ctx context.Context) {
 }
 
 func (b *Broker) heartbeatLine() []byte {
-	return encodeFrame(api.Frame{Beat: brokertest.Now().Add(b.skew)})
+	return encodeFrame(watch.Frame{Beat: brokertest.Now().Add(b.skew)})
 }
 
-func encodeFrame(f api.Frame) []byte {
+func encodeFrame(f watch.Frame) []byte {
 	data, err := json.Marshal(f)
 	if err != nil {
 		panic(err) // encoding our own frames cannot fail
