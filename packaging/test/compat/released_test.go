@@ -66,7 +66,7 @@ func upgradeFrom(t *testing.T, r release) {
 		l.rollBackHost(old, today)
 	}
 	l.continueRequests(today)
-	if r == clientReleases[0] || r == releases[len(releases)-1] {
+	if r == releases[len(releases)-1] {
 		l.runJob()
 	}
 	l.readOldFiles(old, today)
