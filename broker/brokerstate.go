@@ -105,9 +105,9 @@ type ProposerChecks struct {
 
 	// Tally is the last message in which a host signed how many reports it had made (a hoststate.ReportCount). Auditors use
 	// it to check that no report is missing. It is set only when the host is removed, and only from rules version 8 on.
-	Tally *statement.Proof `json:"tally,omitzero" since:"8"`
+	Tally *statement.Proof `json:"tally,omitzero"`
 	// Silent is set if no broker was in contact with a host when it was removed, from rules version 10 on.
-	Silent bool `json:"silent,omitzero" since:"10"`
+	Silent bool `json:"silent,omitzero"`
 }
 
 // CodeCheck is the result of checking an MFA code. It says which 30 s TOTP step or which recovery code matched.

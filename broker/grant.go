@@ -58,7 +58,7 @@ type Scope struct {
 	Record     policy.Record     `json:"record,omitzero"`      // session recording
 
 	// Command is set if the grant is for this one command. Accounts then has one entry, and the grant gives nothing else.
-	Command string `json:"command,omitzero" since:"10"`
+	Command string `json:"command,omitzero"`
 
 	Admin statement.Admin `json:"admin,omitzero"` // the duty that an admin role gives; such a grant has no hosts or keys
 }

@@ -21,9 +21,6 @@ const (
 	fetchTimeout = 5 * time.Second
 )
 
-// ErrNoSums means that the other broker runs a version that keeps no checksums of its events.
-var ErrNoSums = errors.New("the broker is too old to send checksums of events")
-
 // fetch is a function that downloads committed events, starting at index. It returns at least one, and none from index
 // "to" onwards. The argument "before" is the running checksum of all earlier events, which is needed to verify the new
 // ones.
@@ -155,11 +152,6 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 	defer cancel()
 	to = min(to, index+catchUpBatch)
 	want, err := n.peers.Sum(ctx, leader, to)
-	if errors.Is(err, ErrNoSums) {
-		// The leader runs an old release that sends no checksums, so we cannot verify events from other brokers. Fetch
-		// them from the leader only. catchUp still checks that they reproduce the state in the raft snapshot.
-		return n.fetchFrom(leader, index, to)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot get their checksum from %s: %w", leader, err)
 	}

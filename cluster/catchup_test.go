@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/cluster"
 	"pim-ssh/cluster/clustertest"
 	"pim-ssh/cluster/transport"
 )
@@ -17,10 +16,9 @@ import (
 // senders counts how often each broker is asked for events while another catches up, and controls which brokers send
 // altered events.
 type senders struct {
-	mu     sync.Mutex
-	asked  map[statement.BrokerName]int
-	lie    map[statement.BrokerName]bool
-	noSums bool // simulate an older release, which cannot compute checksums of events
+	mu    sync.Mutex
+	asked map[statement.BrokerName]int
+	lie   map[statement.BrokerName]bool
 }
 
 func newSenders() *senders {
@@ -70,17 +68,6 @@ func (a countingPeers) Events(ctx context.Context, from statement.BrokerName, in
 	return events, err
 }
 
-// Sum returns cluster.ErrNoSums if senders.noSums is set, and otherwise asks the leader.
-func (a countingPeers) Sum(ctx context.Context, leader statement.BrokerName, events uint64) (statement.Hash, error) {
-	a.senders.mu.Lock()
-	none := a.senders.noSums
-	a.senders.mu.Unlock()
-	if none {
-		return statement.Hash{}, cluster.ErrNoSums
-	}
-	return a.Peers.Sum(ctx, leader, events)
-}
-
 // leaveFollowerBehind stops a follower and returns its name. The other brokers then log 20 events and truncate their raft
 // logs, so the follower can only catch up from a snapshot.
 func leaveFollowerBehind(r *clustertest.Cluster) (away statement.BrokerName) {
@@ -97,14 +84,12 @@ func leaveFollowerBehind(r *clustertest.Cluster) (away statement.BrokerName) {
 // TestCatchUpTakesEventsFromAnyBroker has the leader cut its raft log while a follower is away: the snapshot that it
 // is sent holds no history. It may get the events from anybody, and believes nobody.
 func TestCatchUpTakesEventsFromAnyBroker(t *testing.T) {
-	for name, c := range map[string]struct{ lies, noSums bool }{
-		"from any broker":                            {},
-		"though another one alters them":             {lies: true},
-		"from a leader of a build that makes no sum": {noSums: true},
+	for name, c := range map[string]struct{ lies bool }{
+		"from any broker":                {},
+		"though another one alters them": {lies: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sent := newSenders()
-			sent.noSums = c.noSums
 			clustertest.WithCluster(t, 3, sent.shape(), func(t *testing.T, r *clustertest.Cluster) {
 				away := leaveFollowerBehind(r)
 				leader := r.Leader()
@@ -123,13 +108,11 @@ func TestCatchUpTakesEventsFromAnyBroker(t *testing.T) {
 				sent.mu.Lock()
 				defer sent.mu.Unlock()
 				switch {
-				case c.noSums && sent.asked[other] > 0:
-					t.Errorf("%s, of whose events nobody knows the sum, was asked", other)
 				case c.lies && sent.asked[other] > 0 && (sent.asked[leader] == 0 || !convicted):
 					t.Errorf("the leader was asked %d times, and nothing was said", sent.asked[leader])
-				case !c.noSums && sent.asked[other] == 0 && sent.asked[leader] == 0:
+				case sent.asked[other] == 0 && sent.asked[leader] == 0:
 					t.Errorf("nobody was asked")
-				case !c.noSums && !c.lies && sent.asked[other] > 0 && sent.asked[leader] > 0:
+				case !c.lies && sent.asked[other] > 0 && sent.asked[leader] > 0:
 					t.Errorf("the leader was asked %d times, though %s has it all", sent.asked[leader], other)
 				}
 			})

@@ -248,8 +248,7 @@ func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
 	return answer.Reviews, err
 }
 
-// ReadDrills returns the status of recent drills. The status is nil if the broker's release is too old, or if the
-// broker is still reading the audit log.
+// ReadDrills returns the status of recent drills. The status is nil if the broker is still reading the audit log.
 func ReadDrills(ctx context.Context, c *Client) (*broker.DrillStatus, error) {
 	page, err := getAs[BreakglassSessions](ctx, c, "/v1/entries")
 	return page.Drills, err
@@ -304,12 +303,8 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 			if pages > maxHostPages {
 				return nil, false, errTooManyHostPages
 			}
-			query := ""
-			if after != "" { // older brokers refuse any query parameter on this route
-				query = "?after=" + string(after)
-			}
 			last = Hosts{}
-			err := c.get(ctx, "/v1/hosts"+query, &last)
+			err := c.get(ctx, "/v1/hosts?after="+string(after), &last)
 			return last.Hosts, last.More, err
 		},
 		key: func(h HostView) statement.HostName { return h.Name }, compare: cmp.Compare[statement.HostName],
@@ -321,8 +316,7 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 	return last, nil
 }
 
-// DroppedHost returns the identity key of the last machine with this name that was dropped from a pool, or "". Call it
-// only if the policy has pools, because otherwise the brokers may not support the query.
+// DroppedHost returns the identity key of the last machine with this name that was dropped from a pool, or "".
 func (c *Client) DroppedHost(ctx context.Context, name statement.HostName) (statement.Key, error) {
 	answer, err := getAs[Hosts](ctx, c, "/v1/hosts?dropped="+string(name))
 	return answer.Dropped, err

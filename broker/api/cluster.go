@@ -29,7 +29,7 @@ type PeerStatus struct {
 	First      uint64 `json:"first,omitzero"`       // the index of the first event that the broker still holds
 	NotDropped string `json:"not_dropped,omitzero"` // why the broker has not dropped the archived events
 
-	// The keys that the broker is running with. Brokers before 0.3.0 leave them empty.
+	// The keys that the broker is running with.
 	Identity statement.Key `json:"identity,omitzero"`
 	CA       statement.Key `json:"ca,omitzero"`
 	Log      statement.Key `json:"log,omitzero"`
@@ -61,9 +61,9 @@ type Cluster struct {
 
 	// Forked is the number of a policy revision that was signed in two different versions. It is set for as long as
 	// that fork stops the brokers from granting access.
-	Forked uint64 `json:"forked,omitzero" since:"9"`
+	Forked uint64 `json:"forked,omitzero"`
 	// RestoredAt is when an operator signed the latest restore from a backup.
-	RestoredAt statement.Time `json:"restored_at,omitzero" since:"10"`
+	RestoredAt statement.Time `json:"restored_at,omitzero"`
 }
 
 // BrokerView is one broker as the answering broker sees it. The fields after Reachable are self-reported and
@@ -83,19 +83,18 @@ type BrokerView struct {
 	Rules      int     `json:"rules"`
 	Version    string  `json:"version"`
 	DiskLow    bool    `json:"low"`
-	DaysOfRoom *uint16 `json:"days_of_room,omitzero" since:"6"` // days until the disk is full; nil if unknown
+	DaysOfRoom *uint16 `json:"days_of_room,omitzero"` // days until the disk is full; nil if unknown
 	// How far this broker's clock is ahead of the answering broker's.
 	ClockAhead statement.Seconds               `json:"clock_ahead"`
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`
-	First      uint64                          `json:"first,omitzero" since:"6"`       // the first event that the broker still holds
-	NotDropped string                          `json:"not_dropped,omitzero" since:"6"` // why archived events have not been dropped
+	First      uint64                          `json:"first,omitzero"`       // the first event that the broker still holds
+	NotDropped string                          `json:"not_dropped,omitzero"` // why archived events have not been dropped
 
 	// Why notifications would not be delivered if this broker became the leader.
-	DestinationProblems []string `json:"destination_problems,omitzero" since:"8"`
+	DestinationProblems []string `json:"destination_problems,omitzero"`
 
-	// The brokers that this one can connect to, including itself. Empty in a cluster of one, and for brokers up to
-	// 0.4.0.
-	Reaches []statement.BrokerName `json:"reaches,omitzero" since:"8"`
+	// The brokers that this one can connect to, including itself. Empty in a cluster of one.
+	Reaches []statement.BrokerName `json:"reaches,omitzero"`
 }
 
 // IsMember reports whether the broker was added to the cluster, and has not left it yet.
@@ -133,11 +132,7 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 // ClusterWithLinks is like Cluster, but also asks which brokers can connect to each other (BrokerView.Reaches). To find
 // out, every broker dials every other, so the call takes several seconds if a link is broken.
 func (c *Client) ClusterWithLinks(ctx context.Context) (Cluster, error) {
-	answer, err := getAs[Cluster](ctx, c, "/v1/cluster?links=true")
-	if broker.KindOf(err) == broker.Invalid { // brokers before 0.5.0 refuse the parameter
-		return c.Cluster(ctx)
-	}
-	return answer, err
+	return getAs[Cluster](ctx, c, "/v1/cluster?links=true")
 }
 
 // CheckDestinations returns an error of the kind Invalid if a broker has DestinationProblems.

@@ -50,15 +50,13 @@ type UnconfirmedHost struct {
 	LastSeen statement.Time     `json:"last_seen,omitzero"` // the host's last report or open watch stream
 }
 
-// UnconfirmedEnds returns the early ends in the state EndUnconfirmed among the grants that concern the caller. Brokers
-// up to 0.3.0 refuse with broker.Missing.
+// UnconfirmedEnds returns the early ends in the state EndUnconfirmed among the grants that concern the caller.
 func (c *Client) UnconfirmedEnds(ctx context.Context) ([]EarlyEnd, error) {
 	answer, err := getAs[EarlyEnds](ctx, c, "/v1/early-ends")
 	return answer.Ends, err
 }
 
 // EarlyEnd returns the status of a grant's early end, or nil if the caller can see no such grant that ended early.
-// Brokers up to 0.3.0 refuse with broker.Missing.
 func (c *Client) EarlyEnd(ctx context.Context, id broker.GrantID) (*EarlyEnd, error) {
 	var answer EarlyEnds
 	if err := c.get(ctx, "/v1/early-ends?grant="+url.QueryEscape(string(id)), &answer); err != nil || len(answer.Ends) == 0 {

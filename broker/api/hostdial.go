@@ -30,8 +30,7 @@ var (
 // once, which tells the host to wait for its turn.
 //
 // A broker that sends nothing may be frozen, so the host soon moves on to the next. But that broker may just be far
-// away, or be busy and run 0.3.0, which sends no early byte. So the host waits longer for a broker that has answered
-// before, and for the last broker on its list.
+// away. So the host waits longer for a broker that has answered before, and for the last broker on its list.
 type hostDialer struct {
 	connect dialFunc
 	config  *tls.Config

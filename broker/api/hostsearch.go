@@ -100,8 +100,7 @@ func ParseHostSearch(q string) (s HostSearch, err error) {
 	return s, nil
 }
 
-// ErrCannotSearch means that the caller has to filter the whole list itself: the broker is older than 0.4.0, or the
-// filter is too long.
+// ErrCannotSearch means that the caller has to filter the whole list itself, because the filter is too long.
 var ErrCannotSearch = errors.New("the broker cannot search for these hosts")
 
 // SearchHosts returns all pages of the answer to a search.
@@ -137,8 +136,6 @@ func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches
 	}.all()
 
 	switch {
-	case broker.KindOf(err) == broker.Missing:
-		return HostMatches{}, ErrCannotSearch
 	case err != nil:
 		return HostMatches{}, err
 	case all.Omitted < 0, all.Omitted > 0 && (s.Filter.Limit == 0 || len(hosts) < s.Filter.Limit):
@@ -186,8 +183,5 @@ func (m *HostMatches) add(next HostMatches) {
 // RolesWithoutHosts is Roles for a caller that does not need RoleView.Hosts, which may be very long.
 func (c *Client) RolesWithoutHosts(ctx context.Context) ([]RoleView, error) {
 	answer, err := getAs[Roles](ctx, c, "/v1/roles?hosts=false")
-	if broker.KindOf(err) == broker.Invalid { // brokers before 0.4.0 refuse the parameter
-		return c.Roles(ctx)
-	}
 	return answer.Roles, err
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
@@ -23,8 +22,8 @@ import (
 // SilentAfter is how long a host's state stays valid after the last line that the host sent.
 const SilentAfter = 7 * time.Second
 
-// HostStates is the response to GET /v1/host-states, sorted by host name. Releases 0.1.0 and 0.2.0 do not support host
-// states. So the list omits hosts that run those releases, and hosts whose broker may be that old.
+// HostStates is the response to GET /v1/host-states, sorted by host name. It omits the hosts that have never
+// reported.
 type HostStates struct {
 	Hosts []HostStateView `json:"hosts"`
 }
@@ -60,8 +59,6 @@ type HostRefusal struct {
 
 // HostStates returns the full state of one host. If host is empty, it returns a short state for every host. A short
 // state has only the findings that make the host refuse access, or that name an identity provider.
-//
-// Brokers before 0.3.0 return an error of kind broker.Missing.
 func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]HostStateView, error) {
 	if host == "" {
 		return c.HostStatesOf(ctx)
@@ -86,13 +83,6 @@ func (c *Client) HostStatesOf(ctx context.Context, hosts ...statement.HostName) 
 			some = append(some, some[0])
 		}
 		more, err := c.hostStates(ctx, some)
-		if broker.KindOf(err) == broker.Invalid { // a broker that runs 0.3.0 accepts at most one host name
-			views, err = c.hostStates(ctx, nil)
-			return slices.DeleteFunc(views, func(v HostStateView) bool {
-				_, isNamed := slices.BinarySearch(hosts, v.Host)
-				return !isNamed
-			}), err
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -143,18 +133,13 @@ func ParseHostState(line []byte) (hoststate.State, error) {
 	return state, state.Check()
 }
 
-// WatchAsHost is like Watch, but also sends the host's states to the broker while the stream is open. Brokers before
-// 0.3.0 do not accept states, so with them it falls back to Watch.
+// WatchAsHost opens a host's stream, as Watch does for a user. It sends the host's states to the broker while the stream
+// is open.
 func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *hoststate.Feed) (*Stream, error) {
 	var stream *Stream
 	err := c.eachBroker(func(address string) (err error) {
 		stream, err = c.openStream(ctx, after, func(ctx context.Context) (*http.Response, error) {
-			response, err := c.sendStates(ctx, address, "/v1/host-watch"+afterQuery(after), states)
-			if err != nil || response.StatusCode != http.StatusNotFound {
-				return response, err
-			}
-			response.Body.Close()
-			return c.send(ctx, address, http.MethodGet, "/v1/watch"+afterQuery(after), nil)
+			return c.sendStates(ctx, address, "/v1/host-watch"+afterQuery(after), states)
 		})
 		return err
 	})

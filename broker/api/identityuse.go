@@ -26,7 +26,7 @@ func (c *Client) ClaimIdentity(ctx context.Context) (bool, error) {
 		asked.Go(func() {
 			response, err := c.send(ctx, address, http.MethodPost, "/v1/identity-use", nil)
 			if errs[i] = err; err == nil {
-				// An error counts as "not in use", because brokers that run 0.1.0 refuse this request.
+				// A broker that answers with an error has reported no stream, so that counts as "not in use".
 				_ = readAnswer(response, &answers[i])
 			}
 		})

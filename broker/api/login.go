@@ -19,9 +19,9 @@ type Login struct {
 	Restored bool        `json:"restored,omitzero"` // the grant has ended because the brokers were since restored from a backup
 
 	// Hash of the host's SSH keys (HashOfKeys); set once the host has reported new keys.
-	HostKeys statement.Hash `json:"host_keys,omitzero" since:"8"`
+	HostKeys statement.Hash `json:"host_keys,omitzero"`
 	// Hosts is the hash of the host list (Hosts.Version). It is zero in a fleet of more than SmallFleet hosts.
-	Hosts statement.Hash `json:"hosts,omitzero" since:"10"`
+	Hosts statement.Hash `json:"hosts,omitzero"`
 }
 
 // HashOfKeys hashes a host's SSH host keys. A client compares this hash with that of the keys it has stored, and
@@ -39,8 +39,6 @@ func HashOfKeys(keys []statement.Key) statement.Hash {
 //
 // The caller is authorised by knowing the full hash of the grant's request. Only someone who has seen the grant proof
 // knows that hash, because request and grant IDs contain only half of it.
-//
-// Brokers that run 0.2.0 return an error of kind broker.Missing.
 func (c *Client) Login(ctx context.Context, request statement.Hash, host statement.HostName) (Login, error) {
 	var answer Login
 	err := c.tryAll(ctx, http.MethodGet, "/v1/login/"+request.String()+"/"+string(host), nil, &answer)

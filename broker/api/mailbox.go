@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/statement"
 )
@@ -34,11 +33,7 @@ func (c *Client) PutLetter(ctx context.Context, line invite.Line, letter []byte)
 	if line.Kind == invite.Host {
 		path += "&once=true"
 	}
-	err := c.only(line.Address).sendJSON(ctx, http.MethodPut, path, line.SealLetter(letter), &struct{}{})
-	if broker.KindOf(err) == broker.Missing { // the broker does not have this route
-		return broker.Refusef(broker.Missing, "upgrade the brokers", "the broker at %s is too old to accept join codes", line.Address)
-	}
-	return err
+	return c.only(line.Address).sendJSON(ctx, http.MethodPut, path, line.SealLetter(letter), &struct{}{})
 }
 
 // ReadMailbox fetches and decrypts the two messages in a join code's mailbox: the letter from the code's creator, and

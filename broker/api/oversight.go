@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -13,13 +12,6 @@ type Indexes struct {
 	Indexes []uint64 `json:"indexes"` // in ascending order
 	// The index of the first event that is not archived. Older events are listed only if later events depend on them.
 	First uint64 `json:"first,omitzero"`
-}
-
-// EventsOf returns one page of the indexes of events by or about a user, starting at the given index. An empty page
-// marks the end.
-func (c *Client) EventsOf(ctx context.Context, person statement.Person, from uint64) ([]uint64, error) {
-	answer, err := getAs[Indexes](ctx, c, fmt.Sprintf("/v1/events-of/%s?from=%d", inPath(person), from))
-	return answer.Indexes, err
 }
 
 // Deliveries holds the delivery progress of each notification destination in broker.yaml, by name.
@@ -33,7 +25,7 @@ type Delivery struct {
 	// How many of the alerts that were raised since the last handled event have been handled too.
 	Alerts int `json:"alerts"`
 	// An event can be a batch of host reports. Reports is how many reports of the next event have already been handled.
-	Reports int    `json:"reports,omitzero" since:"6"`
+	Reports int    `json:"reports,omitzero"`
 	Changes uint64 `json:"changes"`
 
 	Sent     uint64         `json:"sent"`
@@ -45,18 +37,17 @@ type Delivery struct {
 	Lost     uint64         `json:"lost"`               // how many messages were dropped as undeliverable
 	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the most recent of the lost messages
 
-	Ahead *Ahead `json:"ahead,omitzero" since:"6"`
+	Ahead *Ahead `json:"ahead,omitzero"`
 	// The time up to which reminders have been sent to fallback approvers, who are notified once a request has waited
 	// long enough.
-	Reminded statement.Time `json:"reminded,omitzero" since:"6"`
+	Reminded statement.Time `json:"reminded,omitzero"`
 
 	// A hash of the destination's URL and filter, which shows whether all brokers have the same settings for it.
-	Checksum string `json:"checksum,omitzero" since:"8"`
+	Checksum string `json:"checksum,omitzero"`
 }
 
 // Ahead records the notifications that were sent out of order. The cursor in Delivery cannot record those, because it
-// stops at the oldest unsent notification. Brokers that run 0.2.0 do not get this data, so they send those
-// notifications again.
+// stops at the oldest unsent notification.
 type Ahead struct {
 	Critical Position `json:"critical"` // the position just before the first unsent critical alert
 	// All non-critical notifications up to this position were sent, except to the recipients in the Held map.

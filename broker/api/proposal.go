@@ -12,7 +12,7 @@ type Proposals struct {
 	Waiting *ProposalView `json:"waiting,omitzero"`
 	// Current says when the current revision arrived. It is set only while the broker still has the events about that
 	// revision.
-	Current *RevisionTime `json:"current,omitzero" since:"7"`
+	Current *RevisionTime `json:"current,omitzero"`
 }
 
 // RevisionTime says when brokers first received a revision. It cannot be verified: a revision has no time of signing.
@@ -30,7 +30,7 @@ type ProposalView struct {
 	Until statement.Time   `json:"until"`
 }
 
-// Proposals returns the policy revision that waits for signatures. Brokers of release 0.2.0 answer broker.Missing.
+// Proposals returns the policy revision that waits for signatures.
 func (c *Client) Proposals(ctx context.Context) (Proposals, error) {
 	return getAs[Proposals](ctx, c, "/v1/proposals")
 }

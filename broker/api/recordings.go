@@ -121,8 +121,7 @@ type ChunkPage struct {
 
 // PutPiece uploads one of the host's chunks, trying each broker at most once. It returns nil once the chunk is on two
 // brokers' disks, or on the only broker's. Sending it again is harmless. After an error of kind broker.Invalid no
-// broker will ever accept the chunk; after any other, keep it and retry later. Brokers before 0.3.0 answer
-// broker.Missing.
+// broker will ever accept the chunk; after any other, keep it and retry later.
 func (c *Client) PutPiece(ctx context.Context, piece recording.Piece) error {
 	body, err := piece.Encode()
 	if err != nil {

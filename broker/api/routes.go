@@ -18,7 +18,6 @@ const (
 	Anyone                   Who = "anyone"
 	Person                   Who = "person"           // a user or workload identity, authenticated by a key in the policy or by SSO
 	PersonConcerned          Who = "person concerned" // a user, who sees only what concerns them
-	PersonOrHost             Who = "person or host"   // a user, or an enrolled host authenticated by its TLS key
 	OperatorOrAuditor        Who = "operator or auditor"
 	OperatorAuditorOrHost    Who = "operator, auditor or host" // an enrolled host is identified by its TLS key
 	Broker                   Who = "broker"                    // another broker in the current policy, authenticated by its TLS key
@@ -103,8 +102,8 @@ func Routes() []Route {
 			"stores the one encrypted reply of a mailbox, for any caller who knows its ID"},
 		{"GET /v1/asks/{code}", nil, PersonConcerned, 0,
 			"the request that the caller started on a host, by the code that was shown there"},
-		{"GET /v1/watch", []string{"after"}, PersonOrHost, 0,
-			"a stream of frames after an index"},
+		{"GET /v1/watch", []string{"after"}, PersonConcerned, 0,
+			"a stream of the events that concern the caller, after an index"},
 		{"POST /v1/host-watch", []string{"after"}, Host, math.MaxInt64,
 			"the watch stream for a host, which sends its state in the body for as long as the stream is open"},
 		{"GET /v1/host-states", []string{"host"}, OperatorAuditorOrSteward, 0,
@@ -129,8 +128,6 @@ func Routes() []Route {
 			"open alerts after an id; all=true includes acknowledged ones"},
 		{"GET /v1/eligibility/{role}", nil, PersonConcerned, 0,
 			"who is eligible for a role and who used it; for its reviewers, operators, auditors and stewards"},
-		{"GET /v1/events-of/{person}", []string{"from"}, OperatorOrAuditor, 0,
-			"the indexes of the events by or about a user"},
 		{"GET /v1/events-for",
 			[]string{"person", "host", "role", "id", "since", "until", "first", "end", "keys", "hosts", "from"}, OperatorOrAuditor, 0,
 			"the indexes of the events that an audit query needs"},
@@ -201,8 +198,8 @@ const HeaderPassed = "PIM-Passed"
 // client tries that address next.
 const HeaderLeader = "PIM-Leader"
 
-// HeaderRules is the newest rules version that the caller supports. Responses omit the fields that later versions
-// added.
+// HeaderRules is the newest rules version that the caller supports. A broker of release 0.7.0 leaves fields and
+// grants out of its answers to a caller that does not send it.
 const HeaderRules = "PIM-Rules"
 
 // HeaderSource is the address that a forwarded request came from, as reported by the broker that forwarded it. It is

@@ -35,8 +35,8 @@ type Setup struct {
 
 	// Identifies the join code that the broker accepts; set until the broker has a policy.
 	Verifier   statement.Hash `json:"verifier,omitzero"`
-	Now        statement.Time `json:"now,omitzero" since:"8"` // the broker's clock; set until the broker has a policy
-	Deployment statement.Hash `json:"deployment,omitzero"`    // set once the broker has a policy; see ShownDeployment
+	Now        statement.Time `json:"now,omitzero"`        // the broker's clock; set until the broker has a policy
+	Deployment statement.Hash `json:"deployment,omitzero"` // set once the broker has a policy; see ShownDeployment
 	// The random ID of the broker's storage, which an operator needs to add the broker to the cluster. It is set once
 	// the broker has a policy.
 	Disk statement.Disk `json:"disk,omitzero"`

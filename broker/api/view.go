@@ -11,10 +11,10 @@ type Policies struct {
 	Policies []statement.Proof `json:"policies"`
 
 	// Announced is the next revision, if it is signed but its delay has not passed yet.
-	Announced *statement.Proof `json:"announced,omitzero" since:"5"`
+	Announced *statement.Proof `json:"announced,omitzero"`
 	// AnnouncedFrom is when the delayed revision in the Announced field takes effect. It is set only if stewards, and
 	// not custodians, signed that revision.
-	AnnouncedFrom statement.Time `json:"announced_from,omitzero" since:"7"`
+	AnnouncedFrom statement.Time `json:"announced_from,omitzero"`
 }
 
 // Answer is the response to POST /v1/statements: the message's index in the audit log, and the request and grant that
@@ -26,7 +26,7 @@ type Answer struct {
 
 	// Granted is the grant with its SSH certificates, if submitting the message caused any to be issued. That can
 	// happen for a request, and for a message that adds a key to a grant.
-	Granted *GrantView `json:"granted,omitzero" since:"5"`
+	Granted *GrantView `json:"granted,omitzero"`
 }
 
 // Problem is the body of every answer that is not a 2xx.
@@ -51,7 +51,7 @@ type Whoami struct {
 	Keys       []statement.Key      `json:"keys"`
 	Factor     FactorView           `json:"factor,omitzero"`
 	// The brokers in the policy that cannot decrypt the user's TOTP secret.
-	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty" since:"6"`
+	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty"`
 	SignIn           *policy.SignIn         `json:"sign_in,omitzero"` // the SSO login of the caller's session
 
 	// When each of the caller's active grants of an admin role expires.
@@ -164,7 +164,7 @@ type RequestView struct {
 	Unusual bool `json:"unusual,omitzero"`
 
 	// The request cannot get its missing approvals, because too many of the approvers have had all their keys blocked.
-	ApproversBlocked bool `json:"approvers_blocked,omitzero" since:"9"`
+	ApproversBlocked bool `json:"approvers_blocked,omitzero"`
 }
 
 // Reviews answers GET /v1/reviews: emergency grants that nobody has reviewed yet, the oldest first.
@@ -177,7 +177,7 @@ type BreakglassSessions struct {
 	Entries []EntryView `json:"entries"`
 	More    bool        `json:"more"` // another page follows
 
-	Drills *broker.DrillStatus `json:"drills,omitzero" since:"9"`
+	Drills *broker.DrillStatus `json:"drills,omitzero"`
 }
 
 // EntryView is a break-glass or console session, which has no grant. The host signed the reports.
@@ -194,7 +194,7 @@ type EntryView struct {
 
 	// LeftArchived means that the session has ended, but the Left field is null because the host's report of the end
 	// has been moved to the archive.
-	LeftArchived bool `json:"left_archived,omitzero" since:"7"`
+	LeftArchived bool `json:"left_archived,omitzero"`
 }
 
 // BlockedKeys answers GET /v1/blocked-keys.
@@ -207,7 +207,7 @@ type Activity struct {
 	Reports []statement.Proof `json:"reports"`        // the hosts' signed reports; use statement.Report.Each to unpack batches
 	After   uint64            `json:"after,omitzero"` // if set, request the next page after this index
 	// The request is older than the first event that this broker still holds.
-	Archived bool `json:"archived,omitzero" since:"6"`
+	Archived bool `json:"archived,omitzero"`
 }
 
 // Unready answers GET /v1/unready/{id}.
@@ -218,7 +218,7 @@ type Unready struct {
 	// these hosts in the Findings field instead.
 	Refusing []HostRefusal `json:"refusing,omitempty"`
 	// FailingDisks lists the hosts whose disk is full, read-only or hung. That does not make them refuse the grant.
-	FailingDisks []HostRefusal `json:"failing_disks,omitempty" since:"7"`
+	FailingDisks []HostRefusal `json:"failing_disks,omitempty"`
 }
 
 // Renewals is the response to GET /v1/renewals. It lists users' open requests to stay eligible for a role, oldest
@@ -303,7 +303,7 @@ type HostView struct {
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
 	// If the host has used up its daily quota of reports, this is when the limit lifts. Only operators, auditors and
 	// stewards get this field.
-	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
+	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
 }
 
 // HostReports answers GET /v1/standing with a page of hosts, sorted by name.

@@ -13,17 +13,15 @@ import (
 	"pim-ssh/broker/protocol/watch"
 )
 
-// HeaderPolicy, in a host's watch request, is the hash of the host's newest policy revision. A host that sends it gets
-// revisions in packed form and, if the broker knows that revision, only the newer ones.
+// HeaderPolicy, in a host's watch request, is the hash of the host's newest policy revision. If the broker knows
+// that revision, it sends only the newer ones.
 const HeaderPolicy = "PIM-Policy"
 
-// HeaderPacked, in GET /v1/policy, asks for packed revisions, which are deltas instead of full documents. It is a
-// header because older brokers ignore unknown headers, but refuse unknown query parameters.
+// HeaderPacked, in GET /v1/policy, asks for packed revisions, which are deltas instead of full documents.
 const HeaderPacked = "PIM-Packed"
 
 // HeaderBlocks, in a host's watch request, holds the digest of the keys that are blocked on the host (see
-// broker.BlocksDigest). A broker sends key blocks only to hosts that set this header, because older hosts cannot read
-// those frames.
+// broker.BlocksDigest). If it differs from the broker's, the broker sends all key blocks.
 const HeaderBlocks = "PIM-Blocks"
 
 // Stream reads one watch stream. It is not safe for concurrent use, except Close. The caller reconnects: after an error
@@ -36,8 +34,8 @@ type Stream struct {
 	after  *uint64
 }
 
-// Watch opens the stream of frames that follow the given audit log index. If the index is nil, the stream starts at the
-// beginning.
+// Watch opens a user's stream of the events that follow the given audit log index. If the index is nil, the stream
+// starts at the beginning.
 //
 // Do not use it to copy the audit log. It silently skips the events that the user may not read at that moment, and
 // those whose indexes a restore has reused. Use the SIEM export or pim-ssh audit export instead.

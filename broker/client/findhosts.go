@@ -74,7 +74,7 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	}
 
 	shown := partOfList(filter, answer)
-	if answer.Enrolled > 0 { // zero means that the broker could not search, or hides the hosts from this user
+	if answer.Enrolled > 0 { // zero means that the filter is too long, or that the broker hides the hosts from this user
 		shown.progress = progress
 	}
 	if errors.Is(err, api.ErrCannotSearch) || (err == nil && needsAll) {

@@ -262,9 +262,6 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case "GET /v1/eligibility/{role}":
 		all, err := auditquery.Eligibilities(ctx, c.client, "db-admin")
 		return okCount(len(all.People)), err
-	case "GET /v1/events-of/{person}":
-		all, err := c.client.EventsOf(ctx, "carol", 0)
-		return okCount(len(all)), err
 	case "GET /v1/events-for":
 		_, err := auditquery.EventsFor(ctx, c.client, summary.Lookup{Question: summary.Question{Person: "o'zoe+x@corp"}}, 0)
 		return "ok", err

@@ -1,14 +1,9 @@
 package server
 
 import (
-	"net/http/httptest"
-	"strings"
 	"testing"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/rules/event"
-	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
 
@@ -21,7 +16,7 @@ func TestCustodiansPolicyIsAnnounced(t *testing.T) {
 		doc.V = 4
 		doc.Breakglass = guards
 	})
-	early, err := s.hostClient("db1").Watch(t.Context(), nil)
+	early, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	s.frames(early, 2) // both revisions
 
@@ -33,7 +28,7 @@ func TestCustodiansPolicyIsAnnounced(t *testing.T) {
 		frame.Policy != nil {
 		t.Errorf("the host with an open stream got %+v", frame)
 	}
-	late, err := s.hostClient("db1").Watch(t.Context(), nil)
+	late, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	if frames := s.frames(late, 3); frames[2].Announced == nil || frames[2].Announced.Hash() != rescue.Hash() {
 		t.Errorf("the host that came later got %+v", frames[2])
@@ -43,7 +38,6 @@ func TestCustodiansPolicyIsAnnounced(t *testing.T) {
 	if len(shown.Policies) != 2 || shown.Announced == nil || shown.Announced.Hash() != rescue.Hash() {
 		t.Errorf("people are shown %d revisions, and %v", len(shown.Policies), shown.Announced != nil)
 	}
-	s.checkOldBuildsGetNoAnnouncement(t, rescue)
 
 	s.revise(func(*policy.Document) {}) // dave, whom the custodians would replace, signs: the announcement ends
 	if frame := s.frames(early, 1)[0]; frame.Policy == nil || frame.Policy.Hash() != s.deployment.Chain.Ref().Hash {
@@ -53,28 +47,4 @@ func TestCustodiansPolicyIsAnnounced(t *testing.T) {
 		shown.Announced != nil {
 		t.Errorf("people are shown %+v, %v", shown, err)
 	}
-}
-
-// checkOldBuildsGetNoAnnouncement checks that an announced revision is not sent to version 0.1.0, which cannot read it.
-func (s *testBroker) checkOldBuildsGetNoAnnouncement(t *testing.T, rescue statement.Proof) {
-	t.Helper()
-	request := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/policy", nil)
-	request.Header.Set(api.HeaderRules, "4")
-	answer := httptest.NewRecorder()
-	s.server.ServeHTTP(answer, request)
-	if body := answer.Body.String(); answer.Code != 200 || strings.Contains(body, "announced") ||
-		!strings.HasPrefix(body, `{"policies":[{`) {
-		t.Errorf("got status %d and %.200s, want policies without an announcement", answer.Code, body)
-	}
-	s.must(s.server.cluster.ReadLinearizable(t.Context(), func(state *fsm.State) {
-		for rules, announced := range map[int]bool{4: false, 5: true} {
-			host := &hostReader{host: "db1", now: s.server.now, knownRules: rules}
-			frames := host.openingFrames(state, 0)
-			event, err := host.frames(state, []event.Event{&event.PolicyAnnounced{Revision: 3, Proof: rescue}})
-			if is := len(frames) == 3; is != announced || err != nil || len(event) == 1 != announced {
-				t.Errorf("a host that knows rules %d gets %d frames at first, and %d later: %v", rules,
-					len(frames), len(event), err)
-			}
-		}
-	}))
 }

@@ -72,8 +72,7 @@ func TestOnlyTilesOfTheRecordAreServed(t *testing.T) {
 // Beats to people have none, nor beats before the first checkpoint.
 func TestBeatsToHostsHaveTheCheckpoint(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	beat := func(client *api.Client) watch.Frame {
-		stream, err := client.Watch(t.Context(), nil)
+	beat := func(stream *api.Stream, err error) watch.Frame {
 		s.must(err)
 		defer stream.Close()
 		for {
@@ -87,15 +86,15 @@ func TestBeatsToHostsHaveTheCheckpoint(t *testing.T) {
 			}
 		}
 	}
-	if frame := beat(s.hostClient("db1")); frame.Checkpoint != "" {
+	if frame := beat(watchAsHost(t.Context(), s.hostClient("db1"), nil)); frame.Checkpoint != "" {
 		t.Errorf("before anything is published: %q", frame.Checkpoint)
 	}
 	s.must(s.publisher.Once())
 	signed := s.checkpoint(s.clientOf("frank"))
-	if frame := beat(s.hostClient("db1")); frame.Checkpoint != string(signed.Text) {
+	if frame := beat(watchAsHost(t.Context(), s.hostClient("db1"), nil)); frame.Checkpoint != string(signed.Text) {
 		t.Errorf("a host gets %q", frame.Checkpoint)
 	}
-	if frame := beat(s.clientOf("frank")); frame.Checkpoint != "" {
+	if frame := beat(s.clientOf("frank").Watch(t.Context(), nil)); frame.Checkpoint != "" {
 		t.Errorf("a person gets %q", frame.Checkpoint)
 	}
 }
@@ -123,7 +122,7 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 					s.publisher.Run(ctx)
 				})
 			}
-			stream, err := s.hostClient("db1").Watch(ctx, nil)
+			stream, err := watchAsHost(ctx, s.hostClient("db1"), nil)
 			s.must(err)
 			defer stream.Close()
 			var frame watch.Frame
@@ -156,7 +155,7 @@ func TestStreamReusesTheConnectionOfARead(t *testing.T) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
-	stream, err := host.Watch(t.Context(), nil)
+	stream, err := watchAsHost(t.Context(), host, nil)
 	s.must(err)
 	defer stream.Close()
 	s.frames(stream, 1)

@@ -2,13 +2,10 @@ package server
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/api/auditquery"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
@@ -38,75 +35,6 @@ func TestActivityHasBatchesInPagesOfBoundedSize(t *testing.T) {
 	s.must(err)
 	if first.After == 0 || second.After != 0 || len(first.Reports)+len(second.Reports) != batches {
 		t.Errorf("%d batches until %d, then %d until %d", len(first.Reports), first.After, len(second.Reports), second.After)
-	}
-}
-
-func (s *testBroker) activityOf020(grant broker.GrantID) (reports []statement.Proof, refusal string) {
-	return s.activityUnder("5", grant)
-}
-
-// activityUnder reads every page of a grant's activity as a client of the given rules version. It returns the reports
-// that it got, and the body of the refusal that stopped it, if any.
-func (s *testBroker) activityUnder(rules string, grant broker.GrantID) (reports []statement.Proof, refusal string) {
-	for after := uint64(0); ; {
-		request := httptest.NewRequest(http.MethodGet, fmt.Sprintf("/v1/activity/%s?after=%d", grant, after), nil)
-		header, err := s.reader("alice").Sign(request.Method, request.RequestURI)
-		s.must(err)
-		request.Header = header
-		request.Header.Set(api.HeaderRules, rules)
-		answer := httptest.NewRecorder()
-		s.server.ServeHTTP(answer, request)
-		if answer.Code != http.StatusOK {
-			return reports, answer.Body.String()
-		}
-		var page struct {
-			Reports []statement.Proof `json:"reports"`
-			After   uint64            `json:"after,omitzero"`
-		}
-		s.must(statement.DecodeStrict(answer.Body.Bytes(), &page))
-		reports = append(reports, page.Reports...)
-		if page.After <= after {
-			return reports, ""
-		}
-		after = page.After
-	}
-}
-
-func TestAnOlderClientGetsAllThatItCanReadAndLearnsOfTheRest(t *testing.T) {
-	s := newTestBroker(t, nil, nil)
-	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
-	run := statement.Report{What: statement.CommandRan, Grant: string(grant), Service: "sudo", Account: "postgres",
-		At: brokertest.Now(), Command: "/usr/bin/id"}
-	s.submitReport("db1", run)
-	if reports, refusal := s.activityOf020(grant); len(reports) != 1 || refusal != "" {
-		t.Errorf("without a batch: %d reports, %s", len(reports), refusal)
-	}
-	for range 17 { // they fill the first page
-		s.submitRuns("db1", grant, 0, 30, strings.Repeat("x", 2000))
-	}
-	s.submitReport("db1", run)
-	if reports, refusal := s.activityOf020(grant); len(reports) != 2 || !strings.Contains(refusal, "update pim-ssh") {
-		t.Errorf("with batches: %d reports, %q", len(reports), refusal)
-	}
-}
-
-// Release 0.3.0 skips a report that it cannot decode, without a word.
-func TestAnOlderClientLearnsThatItCannotReadChangesLeftBehind(t *testing.T) {
-	s := newTestBroker(t, nil, nil)
-	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
-	s.submitRuns("db1", grant, 0, 2, "")
-	s.submitReport("db1", statement.Report{What: statement.GrantEnded, Grant: string(grant), Service: "pim-hostd",
-		At: brokertest.Now(), Order: statement.Ahead})
-	if reports, refusal := s.activityUnder("6", grant); len(reports) != 1 || refusal != "" {
-		t.Errorf("with an end that is ahead: %d reports, %s", len(reports), refusal)
-	}
-	s.submitReport("db1", statement.Report{What: statement.ResidueFound, Grant: string(grant), Service: "pim-hostd",
-		At: brokertest.Now(), Items: []string{"planted: /etc/sudoers.d/x: sudo rules"}}.WithFields())
-	if reports, refusal := s.activityUnder("6", grant); len(reports) != 1 || !strings.Contains(refusal, "update pim-ssh") {
-		t.Errorf("rules 6: %d reports, %q", len(reports), refusal)
-	}
-	if reports, refusal := s.activityUnder("7", grant); len(reports) != 3 || refusal != "" {
-		t.Errorf("rules 7: %d reports, %q", len(reports), refusal)
 	}
 }
 

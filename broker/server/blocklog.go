@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
@@ -197,17 +195,6 @@ type blockFeed struct {
 	digest statement.Hash // hash of the list of blocked keys that the host had when it connected
 	begun  bool           // the first frame was sent
 	next   uint64         // the host already has all key blocks that were logged before this event index
-}
-
-// blockFeedOf returns a blockFeed, which tracks the key blocks sent on a stream. Only enrolled hosts get key blocks, so
-// it returns nil for a user or a removed host. It also returns nil for a host whose release is too old to send
-// api.HeaderBlocks.
-func blockFeedOf(who streamReader, r *http.Request) *blockFeed {
-	digest, err := statement.ParseHash(r.Header.Get(api.HeaderBlocks))
-	if host, is := who.(*hostReader); !is || err != nil || host.removal != nil {
-		return nil
-	}
-	return &blockFeed{digest: digest}
 }
 
 // sendBlocks sends the key blocks and unblocks that the host lacks, and returns a channel that is closed when there are

@@ -36,7 +36,9 @@ func (s *testBroker) nextBlocks(stream *api.Stream) map[statement.Key]bool {
 	s.t.Helper()
 	blocked := map[statement.Key]bool{}
 	for {
-		frame := s.frames(stream, 1)[0].Blocks
+		next, err := stream.Next()
+		s.must(err)
+		frame := next.Blocks
 		if frame == nil {
 			continue
 		}
@@ -68,8 +70,8 @@ func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
 	s.block("mallory", true, keys[0])
 	s.enrol("db9", "db")
 	watch := func(digest statement.Hash, after *uint64) *api.Stream {
-		stream, err := s.client(api.Config{Policy: s.deployment.Chain.Current(), Identity: s.hosts["db9"],
-			Blocks: digest}).Watch(t.Context(), after)
+		stream, err := watchAsHost(t.Context(), s.client(api.Config{Policy: s.deployment.Chain.Current(), Identity: s.hosts["db9"],
+			Blocks: digest}), after)
 		s.must(err)
 		t.Cleanup(stream.Close)
 		return stream
@@ -87,7 +89,9 @@ func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
 		}
 	}
 	upToDate := watch(broker.BlocksDigest(has), nil)
-	older := watch(statement.Hash{}, nil)
+	if got := s.nextBlocks(watch(statement.Hash{}, nil)); !maps.Equal(got, want) {
+		t.Errorf("a host that sends no digest gets %v", got)
+	}
 	if got := s.nextBlocks(upToDate); len(got) > 0 {
 		t.Errorf("a host that has all gets %v", got)
 	}
@@ -96,12 +100,6 @@ func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
 		s.block("erin", lift, erin)
 		if got := s.nextBlocks(upToDate); !maps.Equal(got, map[statement.Key]bool{erin: !lift}) {
 			t.Errorf("an open stream gets %v", got)
-		}
-	}
-	s.revise(func(*policy.Document) {})
-	for _, frame := range s.frames(older, 2) {
-		if frame.Policy == nil {
-			t.Errorf("a host of 0.2.0 gets %+v", frame)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestAGrantByLabelReachesTheHostsThatEnrolLater(t *testing.T) {
 	grant := *s.mustSubmit(s.deployment.Approve("carol", ask, nil)).Grant
 	watch := func(name statement.HostName, tier string) *api.Stream {
 		s.enrol(name, tier)
-		stream, err := s.hostClient(name).Watch(t.Context(), nil)
+		stream, err := watchAsHost(t.Context(), s.hostClient(name), nil)
 		s.must(err)
 		t.Cleanup(func() { stream.Close() })
 		return stream

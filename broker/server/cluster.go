@@ -215,10 +215,6 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 		view.Version = answer.Version
 		view.DiskLow = answer.DiskLow
 		view.RefusedBy = answer.RefusedBy
-		if answer.older {
-			continue
-		}
-
 		view.Why = unlistedKeys(all.chain.Current(), answer.PeerStatus)
 		view.DaysOfRoom = answer.DaysOfRoom
 		view.First = answer.First
@@ -238,7 +234,7 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 	listed := doc.Brokers[status.Name]
 	var found []string
-	if status.Identity != "" && status.Identity != listed.Identity {
+	if status.Identity != listed.Identity {
 		found = append(found, "its identity key is not in the policy, so clients, hosts and other brokers refuse to "+
 			"connect to it")
 	}
@@ -247,7 +243,7 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 	if status.CA != "" && !slices.Contains(doc.CAKeys(), status.CA) {
 		found = append(found, "its CA key is not in the policy, so it cannot issue certificates")
 	}
-	if status.Log != "" && status.Log != listed.Log {
+	if status.Log != listed.Log {
 		found = append(found, "its log key is not in the policy, so its audit log checkpoints fail verification")
 	}
 
@@ -261,8 +257,7 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 // peerAnswer is another broker's status, or the error from fetching it.
 type peerAnswer struct {
 	api.PeerStatus
-	older bool // the broker is too old to report its status; only Rules and Version are set
-	err   error
+	err error
 }
 
 // askPeers fetches the status of the named brokers in parallel. The self parameter supplies this broker's status.
@@ -298,8 +293,5 @@ func (s *Server) askPeer(ctx context.Context, chain policy.Chain, self api.PeerS
 		return peerAnswer{err: errors.New("this broker has no peers")}
 	}
 	status, err := s.peers.Status(ctx, name, to, chain.Ref().Revision)
-	if broker.KindOf(err) == broker.Missing { // that broker is too old to have the status route
-		return peerAnswer{Name: name, Rules: 1, Version: "0", older: true}
-	}
 	return peerAnswer{PeerStatus: status, err: err}
 }

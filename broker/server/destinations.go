@@ -57,9 +57,8 @@ func destinationProblem(name string, own api.Deliveries, all map[int]api.Deliver
 		return "lacks the destination " + name
 	case destination.Invalid:
 		return "cannot use the destination " + name + ": " + destination.Error
-	// This broker's settings are not those of the majority. Brokers of release 0.4.0 send no checksum, so their
-	// settings cannot be compared.
-	case margin <= 0 && destination.Checksum != "":
+	// This broker's settings are not those of the majority.
+	case margin <= 0:
 		return "has a different URL or filter for the destination " + name
 	}
 	return ""

@@ -8,13 +8,11 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
-// Clients of 0.3.0 refuse a list of alerts that has a member which they do not know.
-func TestOnlyNewerClientsAreToldThatAnAlertIsADrill(t *testing.T) {
+func TestTheListOfAlertsMarksADrill(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	custodians := s.deployment.Custodians(statement.Day)
 	s.revise(func(doc *policy.Document) {
@@ -33,15 +31,12 @@ func TestOnlyNewerClientsAreToldThatAnAlertIsADrill(t *testing.T) {
 	p, err := statement.Sign(entered, s.hostSigner("db1"))
 	s.must(err)
 	s.mustSubmit(p)
-	for rules, want := range map[string]bool{"6": false, "7": true} {
-		request := httptest.NewRequest(http.MethodGet, "/v1/alerts", nil)
-		request.Header, err = s.reader("dave").Sign(request.Method, request.RequestURI)
-		s.must(err)
-		request.Header.Set(api.HeaderRules, rules)
-		answer := httptest.NewRecorder()
-		s.server.ServeHTTP(answer, request)
-		if body := answer.Body.String(); !strings.Contains(body, "drill, announced by dave") || strings.Contains(body, `"drill":`) != want {
-			t.Errorf("rules %s: %s", rules, body)
-		}
+	request := httptest.NewRequest(http.MethodGet, "/v1/alerts", nil)
+	request.Header, err = s.reader("dave").Sign(request.Method, request.RequestURI)
+	s.must(err)
+	answer := httptest.NewRecorder()
+	s.server.ServeHTTP(answer, request)
+	if body := answer.Body.String(); !strings.Contains(body, "drill, announced by dave") || !strings.Contains(body, `"drill":true`) {
+		t.Errorf("got %s", body)
 	}
 }

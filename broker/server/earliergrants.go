@@ -2,10 +2,8 @@ package server
 
 import (
 	"net/http"
-	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/rules/summary"
 )
 
 // earlier answers GET /v1/earlier/{id} with the earlier grants of the user who made that request.
@@ -17,9 +15,7 @@ func (s *Server) earlier(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesEarlier(id) }); err != nil {
 		return nil, err
 	}
-	answer, err := s.history.Earlier(id, s.now())
-	answer.Grants = slices.DeleteFunc(answer.Grants, func(g summary.EarlierGrant) bool { return isProofTooNew(g.Dossier, r) })
-	return answer, err
+	return s.history.Earlier(id, s.now())
 }
 
 func (a personRead) checkSeesEarlier(id broker.RequestID) error {

@@ -11,8 +11,7 @@ import (
 )
 
 // earlyEnds answers GET /v1/early-ends, which lists grants that ended before they expired. If the requested grant does
-// not exist or the caller may not see it, the response is empty instead of an error. Clients can therefore take a
-// "missing" error to mean that the broker is too old to have this route.
+// not exist or the caller may not see it, the response is empty instead of an error.
 func (s *Server) earlyEnds(a personRead) (any, error) {
 	var answer api.EarlyEnds
 	if query := a.request.URL.Query(); query.Has("grant") {

@@ -24,18 +24,14 @@ const maxEncoded = 10 << 20
 // policy returns a signed policy revision as JSON. To expand a revision that is stored as a delta, pass its chain as
 // "unpack". With the zero Chain, the revision is encoded as it is.
 func (s *encodedPolicies) policy(proof statement.Proof, unpack policy.Chain) ([]byte, error) {
-	return s.cached(cacheKey(proof, unpack), func() ([]byte, error) {
+	return s.cached(cacheKey(proof)+unpack.Deployment().String(), func() ([]byte, error) {
 		return json.Marshal(unpack.Whole(proof), json.Deterministic(true))
 	})
 }
 
-// frame returns a stream frame as one line of JSON. If the unpack argument is a non-zero Chain, a packed policy
-// revision is first expanded.
-func (s *encodedPolicies) frame(frame watch.Frame, unpack policy.Chain) ([]byte, error) {
+// frame returns a stream frame as one line of JSON.
+func (s *encodedPolicies) frame(frame watch.Frame) ([]byte, error) {
 	line := func() ([]byte, error) {
-		if frame.Policy != nil {
-			frame.Policy = new(unpack.Whole(*frame.Policy))
-		}
 		line, err := json.Marshal(frame)
 		return append(line, '\n'), err
 	}
@@ -46,9 +42,9 @@ func (s *encodedPolicies) frame(frame watch.Frame, unpack policy.Chain) ([]byte,
 	}
 	switch {
 	case frame.Policy != nil:
-		return s.cached(cacheKey(*frame.Policy, unpack)+" "+at, line)
+		return s.cached(cacheKey(*frame.Policy)+" "+at, line)
 	case frame.Announced != nil:
-		return s.cached("announced "+cacheKey(*frame.Announced, unpack)+" "+at, line)
+		return s.cached("announced "+cacheKey(*frame.Announced)+" "+at, line)
 	}
 	return line()
 }
@@ -56,8 +52,8 @@ func (s *encodedPolicies) frame(frame watch.Frame, unpack policy.Chain) ([]byte,
 // cacheKey returns the cache key for a signed policy revision. The key includes the signatures, because copies of a
 // revision with different signers are not interchangeable. A copy that custodians signed takes effect after a delay,
 // whereas a copy that stewards signed can take effect immediately.
-func cacheKey(proof statement.Proof, unpack policy.Chain) string {
-	key := proof.Hash().String() + unpack.Deployment().String()
+func cacheKey(proof statement.Proof) string {
+	key := proof.Hash().String()
 	for _, signature := range proof.Signatures {
 		key += " " + statement.HashOf(signature).String()
 	}

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
@@ -154,6 +155,11 @@ func (s *testBroker) hostClient(name statement.HostName) *api.Client {
 	return s.client(api.Config{Policy: s.deployment.Chain.Current(), Identity: s.hosts[name]})
 }
 
+// watchAsHost opens the stream of a host that sends no states.
+func watchAsHost(ctx context.Context, host *api.Client, after *uint64) (*api.Stream, error) {
+	return host.WatchAsHost(ctx, after, new(hoststate.Feed))
+}
+
 func (s *testBroker) client(config api.Config) *api.Client {
 	s.t.Helper()
 	client, err := api.NewClient(config)
@@ -228,14 +234,17 @@ func (s *testBroker) endOf(person statement.Person, grant broker.GrantID, how st
 		How: how}, person)
 }
 
-// frames reads the next n frames of a stream, and skips heartbeats.
+// frames reads the next n frames of a stream. It skips heartbeats and key blocks, and unpacks policy revisions.
 func (s *testBroker) frames(stream *api.Stream, n int) []watch.Frame {
 	s.t.Helper()
 	var frames []watch.Frame
 	for len(frames) < n {
 		frame, err := stream.Next()
 		s.must(err)
-		if frame.Beat == 0 {
+		if frame.Policy != nil {
+			frame.Policy = new(s.deployment.Chain.Whole(*frame.Policy))
+		}
+		if frame.Beat == 0 && frame.Blocks == nil {
 			frames = append(frames, frame)
 		}
 	}

@@ -38,9 +38,4 @@ func TestOperatorsAndTheHostLearnThatItIsAtItsCeiling(t *testing.T) {
 			t.Errorf("the heartbeat of %s has %d: %v", name, frame.CeilingUntil, err)
 		}
 	}
-	for _, frame := range s.openingFramesFor(6) {
-		if frame.CeilingUntil != 0 {
-			t.Error("a host of 0.3.0 got a heartbeat that it cannot read")
-		}
-	}
 }

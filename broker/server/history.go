@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json/v2"
 	"net/http"
@@ -12,7 +11,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/api/auditquery"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
@@ -119,12 +117,6 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 		answer.SSOUsers = d.SSOUsers(role, s.now())
 	})
 
-	if knownRules(r) < feature.SSOReviews { // such a client would call the answers about SSO users forged
-		for i, e := range answer.SSOUsers {
-			answer.SSOUsers[i] = alert.Eligibility{Role: role, Person: e.Person, Grants: e.Grants, LastUsed: e.LastUsed, SSOGroups: e.SSOGroups}
-		}
-	}
-
 	for _, e := range slices.Concat(answer.People, answer.SSOUsers) {
 		if _, read := answer.Answers[e.Answer]; read || e.By == "" {
 			continue
@@ -136,15 +128,6 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 		answer.Answers[e.Answer], _ = event.ProofOf(ev)
 	}
 	return answer, nil
-}
-
-func (s *Server) eventsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
-	from, _, err := number(r, "from")
-	if err = cmp.Or(err, s.openHistory(r, operatorOrAuditor)); err != nil {
-		return nil, err
-	}
-	return api.Indexes{Indexes: s.history.EventsOf(statement.Person(r.PathValue("person")), from, indexesPerPage),
-		First: s.cluster.First()}, nil
 }
 
 func (s *Server) leadersDeliveries(w http.ResponseWriter, r *http.Request) (any, error) {

@@ -5,7 +5,6 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/hostsearch"
 	"pim-ssh/broker/statement"
@@ -33,7 +32,7 @@ func (s *Server) hosts(a personRead) (any, error) {
 	return afterUnlock(func() (any, error) {
 		var page []*fsm.EnrolledHost
 		for host := range enrolled.From(after + "\x00") {
-			answer.More = len(page) == s.hostsPerPage && knownRules(a.request) >= feature.Paging
+			answer.More = len(page) == s.hostsPerPage
 			if answer.More {
 				break
 			}

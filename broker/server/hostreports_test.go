@@ -109,10 +109,9 @@ func TestGrantShowsTheHostsThatEndedIt(t *testing.T) {
 	}
 }
 
-// Hosts of 0.1.0 hold back reports until a beat names the rules in force.
 func TestBeatHasTheRulesInForce(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	stream, err := s.hostClient("db1").Watch(t.Context(), nil)
+	stream, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	defer stream.Close()
 	for {

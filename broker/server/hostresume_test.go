@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/statement"
@@ -29,9 +30,10 @@ func (k receivedFrames) add(f watch.Frame) {
 
 // untilHeartbeat reads a host's stream up to its first heartbeat. It returns the frames before it, and the index in the
 // heartbeat.
-func (s *testBroker) untilHeartbeat(host statement.HostName, after *uint64) (frames []watch.Frame, reached uint64) {
+func (s *testBroker) untilHeartbeat(host statement.HostName, newest statement.Hash, after *uint64) (frames []watch.Frame, reached uint64) {
 	s.t.Helper()
-	stream, err := s.hostClient(host).Watch(s.t.Context(), after)
+	client := s.client(api.Config{Policy: s.deployment.Chain.Current(), Identity: s.hosts[host], Newest: newest})
+	stream, err := watchAsHost(s.t.Context(), client, after)
 	s.must(err)
 	defer stream.Close()
 	for {
@@ -39,6 +41,9 @@ func (s *testBroker) untilHeartbeat(host statement.HostName, after *uint64) (fra
 		s.must(err)
 		if frame.Beat != 0 {
 			return frames, *frame.Index
+		}
+		if frame.Policy != nil {
+			frame.Policy = new(s.deployment.Chain.Whole(*frame.Policy))
 		}
 		frames = append(frames, frame)
 	}
@@ -50,7 +55,7 @@ func TestHostLearnsTheSameAfterADisconnect(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	received := []receivedFrames{} // by event index
 	stayed := receivedFrames{}
-	first, reached := s.untilHeartbeat("db1", nil)
+	first, reached := s.untilHeartbeat("db1", statement.Hash{}, nil)
 	for _, frame := range first {
 		stayed.add(frame)
 	}
@@ -58,7 +63,7 @@ func TestHostLearnsTheSameAfterADisconnect(t *testing.T) {
 		received = append(received, maps.Clone(stayed))
 	}
 	stay := func() {
-		frames, now := s.untilHeartbeat("db1", &reached)
+		frames, now := s.untilHeartbeat("db1", statement.Hash{}, &reached)
 		for len(received) <= int(now) {
 			if len(frames) > 0 && *frames[0].Index == uint64(len(received)) {
 				stayed.add(frames[0])
@@ -118,7 +123,13 @@ func TestHostLearnsTheSameAfterADisconnect(t *testing.T) {
 	anew := 0
 	for after, before := range received {
 		at := uint64(after)
-		frames, now := s.untilHeartbeat("db1", &at)
+		var newest statement.Hash
+		for _, revision := range s.deployment.Chain.Proofs() {
+			if before["policy "+revision.Hash().String()] {
+				newest = revision.Hash()
+			}
+		}
+		frames, now := s.untilHeartbeat("db1", newest, &at)
 		learned := maps.Clone(before)
 		for _, frame := range frames {
 			if frame.Policy != nil && frame.Index == nil {

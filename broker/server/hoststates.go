@@ -118,7 +118,10 @@ func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) 
 		reading.Wait()
 	}()
 
-	host := &hostReader{identity: key, now: s.now, knownRules: knownRules(r)}
+	host := &hostReader{identity: key, now: s.now}
+	// Without a valid header the hash is zero, and the host gets all revisions or blocks.
+	host.newest, _ = statement.ParseHash(r.Header.Get(api.HeaderPolicy))
+	host.blocks, _ = statement.ParseHash(r.Header.Get(api.HeaderBlocks))
 	return nil, s.serveStream(w, r.WithContext(ctx), host, func() {
 		if name := host.host; host.removal == nil {
 			reading.Go(func() {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -100,13 +99,10 @@ func TestAHostWithoutAState(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		host   fsm.EnrolledHost
 		heard  gathered
-		silent string // "": its reports count
+		silent string // "": the host is not known
 	}{
 		"one that has never reported is not known": {host: fsm.EnrolledHost{Name: "db1"}},
-		"one of 0.1.0 is shown from its reports":   {host: reported("0.1.0")},
-		"one of 0.2.0 is shown from its reports":   {host: reported("0.2.0")},
-		"a later one may be at an older broker":    {host: reported("0.3.0"), heard: gathered{older: true}},
-		"a later one is silent":                    {host: reported("0.3.0"), silent: "it is not connected to any broker"},
+		"one that has reported is silent":          {host: reported("0.3.0"), silent: "it is not connected to any broker"},
 		"a broker that gave no answer is named": {reported("0.3.0"), gathered{unanswered: []string{"b2"}},
 			"it is not connected to any broker (no response from b2)"},
 	} {
@@ -114,10 +110,6 @@ func TestAHostWithoutAState(t *testing.T) {
 		if cause, _ := view.State.Refusal(); known != (c.silent != "") || cause.What != c.silent {
 			t.Errorf("%s: %+v, %v", sentence, view, known)
 		}
-	}
-	old := reported("0.2.0").Readiness
-	if !hoststate.FromReport(*old, 4).Granting() || hoststate.FromReport(*old, 5).Granting() {
-		t.Errorf("0.2.0 under policies of version 4 and 5: %+v, %+v", hoststate.FromReport(*old, 4), hoststate.FromReport(*old, 5))
 	}
 }
 
@@ -145,11 +137,6 @@ func TestARequestLearnsWhyItsHostWouldRefuse(t *testing.T) {
 			t.Errorf("%s: %+v, %v", c.condition.ID, got, err)
 		}
 	}
-	var older api.Unready
-	addUnready(&older, "db1", readyState(refusing("x", "db-admin", false)), "db-admin", false)
-	if older.Refusing != nil || len(older.Findings) != 1 {
-		t.Errorf("a client of 0.2.0 gets %+v", older)
-	}
 }
 
 func TestARequestAndTheListOfHostsShowAFailingDisk(t *testing.T) {
@@ -164,21 +151,6 @@ func TestARequestAndTheListOfHostsShowAFailingDisk(t *testing.T) {
 	}
 	if listed := withEssentialFindings(state); len(listed.Findings) != 1 {
 		t.Errorf("the list has %+v", listed)
-	}
-}
-
-// A broker of 0.2.0 has no such route, and answers while the body is still open.
-func TestAHostFollowsABrokerThatTakesNoStates(t *testing.T) {
-	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
-		all := server.mux
-		server.mux = http.NewServeMux()
-		server.mux.Handle("/", all)
-		server.mux.HandleFunc("/v1/host-watch", func(w http.ResponseWriter, _ *http.Request) {
-			answerError(w, errNoRoute)
-		})
-	})
-	if _, stream := s.sendStates("db1"); s.frames(stream, 1)[0].Policy == nil {
-		t.Error("the stream does not begin with the policy")
 	}
 }
 
@@ -199,8 +171,7 @@ func FuzzParseHostState(f *testing.F) {
 	})
 }
 
-// Clients up to 0.3.0 refuse an answer with a member that they do not know.
-func TestOnlyNewClientsGetAHostsTally(t *testing.T) {
+func TestOperatorsGetAHostsReportCount(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	key := brokertest.Key(t)
 	state := readyState()
@@ -214,8 +185,5 @@ func TestOnlyNewClientsGetAHostsTally(t *testing.T) {
 	identity, _ := statement.KeyOf(key.PublicKey())
 	if tally, err := hoststate.OpenReportCount(*views[0].State.Tally, identity); err != nil || tally.Last != 7 {
 		t.Errorf("%+v, %v", tally, err)
-	}
-	if old := forRules(views, 6); old[0].State.Tally != nil {
-		t.Errorf("rules 6: %+v", old)
 	}
 }

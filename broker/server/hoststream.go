@@ -6,8 +6,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/policy"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
@@ -17,17 +15,12 @@ import (
 // hostReader is the streamReader for an enrolled host, which is identified by its TLS key. The host gets the policy and
 // the proofs to verify grants itself, and is told when they end.
 type hostReader struct {
-	identity   statement.Key
-	now        func() statement.Time
-	lastSeen   *lastSeen // where to record contact; nil if the host sends status updates, which readStates records
-	host       statement.HostName
-	rules      int // the cluster's rules version at the last checkAccess
-	knownRules int // the newest rules version that the host supports
-
-	// newest is the hash of the host's newest policy revision, which it sends in api.HeaderPolicy. It is zero for older
-	// hosts, which cannot read revisions that are packed as deltas.
-	newest statement.Hash
-	chain  policy.Chain // the policy history as of the latest call of checkAccess
+	identity statement.Key
+	now      func() statement.Time
+	host     statement.HostName
+	rules    int            // the cluster's rules version at the last checkAccess
+	newest   statement.Hash // see api.HeaderPolicy
+	blocks   statement.Hash // see api.HeaderBlocks
 
 	// hardLimitUntil is zero unless the host has reached its daily limit for reports. It is then the time at which the
 	// limit resets. Each call of checkAccess updates it.
@@ -42,7 +35,6 @@ type hostReader struct {
 func (h *hostReader) name() string { return "host " + string(h.identity) }
 
 func (h *hostReader) checkAccess(state *fsm.State) error {
-	h.chain = state.Chain()
 	enrolled, known := state.HostOf(h.identity)
 	if former, was := state.RemovedHost(h.identity); was {
 		// Copy the removal. Taking &former.Removal would make the variable escape to the heap, which costs an
@@ -67,13 +59,10 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 	h.host = enrolled.Name
 	h.rules = state.Rules()
 	h.hardLimitUntil = state.HardLimitUntil(h.host, h.now())
-	if h.lastSeen != nil {
-		h.lastSeen.set(h.host, h.now())
-	}
 	return nil
 }
 
-// lastSeen records when this broker last served each host's stream. forgetPoolHosts keeps it from growing without
+// lastSeen records when each host last sent its state to this broker. forgetPoolHosts keeps it from growing without
 // limit.
 type lastSeen struct {
 	mu sync.Mutex // guards the map
@@ -109,15 +98,11 @@ func (s *lastSeen) since(oldest statement.Time) (hosts int) {
 // openingFrames returns the frames that bring a host up to date when its stream starts: the policy revisions that it
 // may lack, and the proofs of its unexpired grants. Grants that were ended early are included, because a host that lost
 // its disk must learn again that they have ended.
-func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []watch.Frame {
-	frames := []watch.Frame{}
+func (h *hostReader) openingFrames(state *fsm.State) []watch.Frame {
+	var frames []watch.Frame
 	// RevisionOf returns 0 if the host's revision is not in our history. The host is then sent all revisions, so that
 	// it can detect the fork.
 	known := state.Chain().RevisionOf(h.newest)
-	// Hosts up to release 0.4.0 do not say which revision they have, so infer it from the events that they have seen.
-	if h.newest.IsZero() {
-		known = state.RevisionAfter(seen)
-	}
 	for _, proof := range state.Chain().Packed(known) {
 		frames = append(frames, watch.Frame{Policy: &proof})
 	}
@@ -127,7 +112,7 @@ func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []watch.Frame 
 	}
 
 	frames = append(frames, h.resumingFrames(state)...)
-	if announced, is := state.Announced(); is && h.knownRules >= feature.AnnouncementsToHosts {
+	if announced, is := state.Announced(); is {
 		frames = append(frames, watch.Frame{Announced: &announced.Proof})
 	}
 	return append(frames, h.listFrames(state, state.RequestsAt(h.host))...)
@@ -139,7 +124,7 @@ func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frame
 	for _, r := range requests {
 		wasStopped := r.State == broker.StateExpired && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke
 		switch {
-		case r.Grant != nil && h.needsGrant(state, r) && !isTooNew(r.Body, h.knownRules):
+		case r.Grant != nil && h.needsGrant(state, r):
 			frames = append(frames, watch.Frame{Dossier: &r.Dossier})
 		case wasStopped || r.State == broker.StateWithdrawn || r.State == broker.StateDenied:
 			frames = append(frames, watch.Frame{Ended: endedOf(r)})
@@ -265,7 +250,7 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (watch.Frame, bool)
 		}
 		return watch.Frame{Policy: &e.Proof}, true
 	case *event.PolicyAnnounced:
-		return watch.Frame{Announced: &e.Proof}, h.knownRules >= feature.AnnouncementsToHosts
+		return watch.Frame{Announced: &e.Proof}, true
 	case *event.EpochBegun:
 		return watch.Frame{Restore: &e.Proof}, true
 	case *event.HostRemoved:
@@ -283,7 +268,7 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (watch.Frame, bool)
 
 	switch ev.(type) {
 	case *event.GrantOpened, *event.CertificateIssued:
-		return watch.Frame{Dossier: &r.Dossier}, !isTooNew(r.Body, h.knownRules)
+		return watch.Frame{Dossier: &r.Dossier}, true
 	}
 	return watch.Frame{Ended: endedOf(r)}, true
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
@@ -28,9 +27,6 @@ type gathered struct {
 	newest     map[statement.HostName]api.ReceivedState
 	unanswered []string // the brokers that gave no answer
 	whole      bool     // keep each host's full list of findings, instead of only counting the minor ones
-	// older is true if some broker runs a release before 0.3.0, which does not track the live status of hosts. A host
-	// without a status may then be working fine, and just be connected to that broker.
-	older bool
 }
 
 func (g *gathered) add(states []api.ReceivedState) {
@@ -50,18 +46,11 @@ func (g *gathered) heardWithin(host statement.HostName, limit time.Duration) boo
 	return has && heard.AgeMillis <= limit.Milliseconds()
 }
 
-// isComplete reports whether there is a fresh state for every host that sends states, so that no other broker could add
-// anything.
+// isComplete reports whether there is a fresh state for every host, so that no other broker could add anything.
 func (g *gathered) isComplete(hosts []*fsm.EnrolledHost) bool {
 	return !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool {
-		return !sendsNoState(h) && !g.heardWithin(h.Name, hoststate.Every+time.Second)
+		return !g.heardWithin(h.Name, hoststate.Every+time.Second)
 	})
-}
-
-// sendsNoState reports whether the host's agent is too old to send live status updates (release 0.1 or 0.2). It takes
-// the agent's version from the host's last readiness report.
-func sendsNoState(h *fsm.EnrolledHost) bool {
-	return h.Readiness != nil && hoststate.PolicyVersionOfRelease(h.Readiness.Version) != 0
 }
 
 type peerStates struct {
@@ -106,12 +95,9 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.
 	}
 
 	for ; asked > 0 && !g.isComplete(hosts); asked-- {
-		switch answer := <-answers; {
-		case broker.KindOf(answer.err) == broker.Missing: // that broker is too old to have this route
-			g.older = true
-		case answer.err != nil:
+		if answer := <-answers; answer.err != nil {
 			g.unanswered = append(g.unanswered, string(answer.from))
-		default:
+		} else {
 			g.add(answer.states)
 		}
 	}
@@ -119,21 +105,21 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.
 	return g
 }
 
-// view returns a host's live status, as collected from the brokers. It returns false if the live status is unknown. The
-// caller must then rely on the host's reports in the audit log.
+// view returns a host's live status, as collected from the brokers. It returns false for a host that has sent
+// neither a status nor a readiness report.
 func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 	heard, has := g.newest[h.Name]
 	if g.heardWithin(h.Name, api.SilentAfter) {
 		return api.HostStateView{Host: h.Name, State: heard.State}, true
 	}
-	if g.older || sendsNoState(h) || (!has && h.Readiness == nil) {
+	if !has && h.Readiness == nil {
 		return api.HostStateView{}, false
 	}
 
 	state := heard.State
 	why := fmt.Sprintf("no broker has heard from it for %d s", heard.AgeMillis/1000)
 	if !has {
-		state = hoststate.State{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
+		state = hoststate.FromReport(*h.Readiness)
 		why = "it is not connected to any broker"
 	}
 	// If the host's last readiness report in the audit log says that it is not enforcing, believe that report over the
@@ -219,11 +205,8 @@ func (s *Server) unready(_ http.ResponseWriter, r *http.Request) (any, error) {
 	g := s.gather(r.Context(), doc, hosts, true)
 	var answer api.Unready
 	for _, h := range hosts {
-		view, known := g.view(h)
-		if !known && h.Readiness != nil {
-			view.State = hoststate.FromReport(*h.Readiness, doc.V)
-		}
-		addUnready(&answer, h.Name, view.State, role, knownRules(r) >= feature.UnreadyCauses)
+		view, _ := g.view(h)
+		addUnready(&answer, h.Name, view.State, role)
 		if i := slices.IndexFunc(view.State.Findings, hoststate.Finding.IsAboutDisk); i >= 0 {
 			c := view.State.Findings[i]
 			answer.FailingDisks = append(answer.FailingDisks, api.HostRefusal{Host: h.Name, What: c.What, Next: c.Next})
@@ -234,13 +217,12 @@ func (s *Server) unready(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 // addUnready adds a host to the answer if the host is not enforcing, refuses the role or has other problems. If the
 // problem is a way to get access without a grant, the details are left out, so that the requester does not learn how.
-func addUnready(answer *api.Unready, host statement.HostName, state hoststate.State, role statement.RoleName,
-	withCauses bool) {
+func addUnready(answer *api.Unready, host statement.HostName, state hoststate.State, role statement.RoleName) {
 	i := slices.IndexFunc(state.Findings, func(c hoststate.Finding) bool { return c.RefusesRole(role) })
 	switch {
 	case state.Mode == statement.Observing:
 		answer.Observing = append(answer.Observing, host)
-	case i >= 0 && withCauses:
+	case i >= 0:
 		c := state.Findings[i]
 		if c.WayPast {
 			c.What = ""
@@ -266,7 +248,7 @@ func (s *Server) lastReportCount(ctx context.Context, name statement.HostName, k
 		doc = state.Chain().Current()
 		if host, isEnrolled := state.Host(name); isEnrolled && state.Rules() >= feature.VerifiedHostRemovals && doc.OperatorKey(key) {
 			hosts = append(hosts, &host)
-			logsSilence = state.Rules() >= feature.SilentHostRemovals && !sendsNoState(&host)
+			logsSilence = state.Rules() >= feature.SilentHostRemovals
 		}
 	})
 	g := s.gather(ctx, doc, hosts, false)

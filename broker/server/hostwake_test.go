@@ -51,7 +51,7 @@ func TestAHostMissesNothingAmongEventsOfOthers(t *testing.T) {
 	_, unsubscribe := s.server.subscribe("db1", 0)
 	unsubscribe()
 	after := s.events() - 1
-	stream, err := s.hostClient("web1").Watch(t.Context(), &after)
+	stream, err := watchAsHost(t.Context(), s.hostClient("web1"), &after)
 	s.must(err)
 	defer stream.Close()
 	grant := s.grant("alice", "web-deploy", "web1", brokertest.Key(t))

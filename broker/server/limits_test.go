@@ -42,7 +42,7 @@ func TestAKeyAtItsRateLimitStillEndsAccess(t *testing.T) {
 func TestAllStreamsTogetherAreLimited(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
-	stream, err := s.hostClient("db1").Watch(t.Context(), nil)
+	stream, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	defer stream.Close()
 	for n := 2; n <= watchersTotal; n++ {
@@ -130,18 +130,14 @@ func TestUseOfConnectionsShows(t *testing.T) {
 	}
 }
 
-// Hosts before 0.3.0 refuse a frame with a field that they do not know.
-func TestOnlyNewHostsGetTheSpanOfAnEndedRequest(t *testing.T) {
+func TestHostsGetTheSpanOfAnEndedRequest(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	asked := s.deployment.SignRequest("alice", "db-admin", "db1", 60, brokertest.Key(t), nil)
 	id := s.mustSubmit(asked).Request
 	s.mustSubmit(s.deployment.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "alice"),
 		Request: string(id), How: statement.Withdraw}, "alice"))
-	for rules, want := range map[int]broker.RequestSpan{5: {}, 6: broker.Dossier{Request: asked}.Span()} {
-		frames := s.openingFramesFor(rules)
-		frame := frames[len(frames)-2] // the last one before the heartbeat
-		if frame.Ended.Span != want || (rules == 6) != (want.Person == "alice") {
-			t.Errorf("rules %d: %+v, want %+v", rules, frame.Ended.Span, want)
-		}
+	frames, _ := s.untilHeartbeat("db1", statement.Hash{}, nil)
+	if got := frames[len(frames)-1].Ended.Span; got != (broker.Dossier{Request: asked}).Span() || got.Person != "alice" {
+		t.Errorf("got %+v", got)
 	}
 }

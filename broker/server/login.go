@@ -92,7 +92,7 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	view.State.Findings = lists.Keep(view.State.Findings,
 		func(c hoststate.Finding) bool { return slices.Contains(c.Refuses, "logins") })
 	var unready api.Unready
-	addUnready(&unready, host.Name, view.State, role, true)
+	addUnready(&unready, host.Name, view.State, role)
 	if len(unready.Refusing) == 0 {
 		return lacksKeys
 	}

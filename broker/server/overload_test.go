@@ -40,7 +40,7 @@ func (c readNotifier) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// queuedHost starts a handshake with a plain TLS client, like a host of 0.3.0, and returns at the broker's first byte.
+// queuedHost starts a handshake with a plain TLS client, and returns at the broker's first byte.
 func (s *testBroker) queuedHost() (*net.TCPConn, <-chan error) {
 	conn, err := net.Dial("tcp", s.address)
 	s.must(err)

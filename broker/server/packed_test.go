@@ -21,10 +21,10 @@ func TestAHostGetsOnlyTheRevisionsThatItMayLack(t *testing.T) {
 		newest        statement.Hash
 		whole, packed int
 	}{
-		"up to date":       {chain.Ref().Hash, 0, 0},
-		"behind":           {chain.Until(2).Ref().Hash, 0, 2},
-		"on a fork":        {statement.HashOf(nil), 1, 3},
-		"an older release": {statement.Hash{}, 4, 0},
+		"up to date":        {chain.Ref().Hash, 0, 0},
+		"behind":            {chain.Until(2).Ref().Hash, 0, 2},
+		"on a fork":         {statement.HashOf(nil), 1, 3},
+		"names no revision": {statement.Hash{}, 1, 3},
 	} {
 		host, err := api.NewClient(api.Config{Policy: chain.Current(), Address: s.address, Identity: s.hosts["db1"], Newest: c.newest})
 		s.must(err)

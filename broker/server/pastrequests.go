@@ -2,10 +2,8 @@ package server
 
 import (
 	"net/http"
-	"slices"
 
 	"pim-ssh/broker/rules/fsm"
-	"pim-ssh/broker/rules/summary"
 )
 
 // pastRequests answers GET /v1/past-requests.
@@ -14,7 +12,5 @@ func (s *Server) pastRequests(_ http.ResponseWriter, r *http.Request) (any, erro
 	if err := s.openHistory(r, func(a personRead) error { caller = a.signer; return nil }); err != nil {
 		return nil, err
 	}
-	answer, err := s.history.PastRequests(caller, s.now())
-	answer.Requests = slices.DeleteFunc(answer.Requests, func(p summary.PastRequest) bool { return isProofTooNew(p.Dossier, r) })
-	return answer, err
+	return s.history.PastRequests(caller, s.now())
 }

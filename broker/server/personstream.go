@@ -47,9 +47,6 @@ func (p *personReader) checkAccess(state *fsm.State) error {
 	return nil
 }
 
-// openingFrames returns nil, because a user's stream starts with the first event.
-func (p *personReader) openingFrames(*fsm.State, uint64) []watch.Frame { return nil }
-
 // canResume always returns true. Unlike a host, a user cannot be sent a snapshot of the state, so their stream always
 // replays the events that they missed.
 func (p *personReader) canResume(uint64) bool { return true }

@@ -10,7 +10,6 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -95,10 +94,8 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	} else {
 		chain = chain.Until(after + packedAtOnce)
 	}
-	answer := api.Policies{Policies: chain.Packed(after)}
-	if knownRules(r) >= feature.Paging { // older clients would not fetch further pages
-		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(unpack.Whole(p).Payload) })
-	}
+	size := func(p statement.Proof) int { return len(unpack.Whole(p).Payload) }
+	answer := api.Policies{Policies: firstPage(chain.Packed(after), size)}
 
 	if is {
 		answer.Announced = &announced.Proof
@@ -106,7 +103,7 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	if len(announced.Stewards) > 0 {
 		answer.AnnouncedFrom = announced.From
 	}
-	s.logFailure(r, s.writePolicies(w, forRules(answer, knownRules(r)), unpack))
+	s.logFailure(r, s.writePolicies(w, answer, unpack))
 	return nil, nil
 }
 

@@ -253,7 +253,7 @@ func BenchmarkEventWithAThousandHostStreams(b *testing.B) {
 	cost := func() time.Duration {
 		used := fleet.CPUTime()
 		s.addUnrelatedEvents(events)
-		s.untilHeartbeat(names[0], nil) // it comes after them all
+		s.untilHeartbeat(names[0], statement.Hash{}, nil) // it comes after them all
 		return (fleet.CPUTime() - used) / events
 	}
 	alone := cost()

@@ -124,7 +124,7 @@ func TestPiecesAreTakenOnceAPolicyHasHadRecordings(t *testing.T) {
 	}
 }
 
-func TestActivityHasAnchorsOnlyForClientsThatKnowThem(t *testing.T) {
+func TestActivityHasTheHashesOfRecordings(t *testing.T) {
 	s := newTestBroker(t, brokertest.WithRecordings, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	s.submitReport("db1", statement.Report{What: statement.SessionRecorded, Grant: string(grant), Service: "sshd",
@@ -132,10 +132,7 @@ func TestActivityHasAnchorsOnlyForClientsThatKnowThem(t *testing.T) {
 		Anchor: &statement.Anchor{ID: s.deployment.Header("db1", grant).Recording}})
 	page, err := s.clientOf("alice").Activity(t.Context(), grant, 0)
 	if err != nil || len(page.Reports) != 1 || !bytes.Contains(page.Reports[0].Payload, []byte(`"anchor"`)) {
-		t.Errorf("today's client: %+v, %v", page, err)
-	}
-	if reports, refusal := s.activityOf020(grant); len(reports) > 0 || refusal != "" {
-		t.Errorf("a client of 0.2.0: %d reports, %s", len(reports), refusal)
+		t.Errorf("%+v, %v", page, err)
 	}
 }
 

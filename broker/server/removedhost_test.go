@@ -36,7 +36,7 @@ func TestRemovedHostGetsOnlyItsRemoval(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	gone := s.hostClient("db1")
-	early, err := gone.Watch(t.Context(), nil)
+	early, err := watchAsHost(t.Context(), gone, nil)
 	s.must(err)
 	s.frames(early, 2)
 	removal := s.removalOf("db1")
@@ -58,7 +58,7 @@ func TestRemovedHostGetsOnlyItsRemoval(t *testing.T) {
 					t.Errorf("after its removal it gets %+v", frame)
 				}
 				return policies
-			case frame.Beat == 0 || frame.Index == nil:
+			case frame.Blocks == nil && (frame.Beat == 0 || frame.Index == nil):
 				t.Fatalf("it gets %+v", frame)
 			}
 		}
@@ -70,14 +70,14 @@ func TestRemovedHostGetsOnlyItsRemoval(t *testing.T) {
 			at := from - 1
 			after = &at
 		}
-		stream, err := gone.Watch(t.Context(), after)
+		stream, err := watchAsHost(t.Context(), gone, after)
 		s.must(err)
 		if policies := untilRemoval(stream); from == 0 && policies != 2 {
 			t.Errorf("from the beginning it gets %d policies", policies)
 		}
 		stream.Close()
 	}
-	again, err := s.hostClient("db1").Watch(t.Context(), nil)
+	again, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	defer again.Close()
 	if frames := s.frames(again, 3); frames[2].Dossier == nil {
@@ -108,7 +108,7 @@ func TestNoBeatFollowsARemoval(t *testing.T) {
 	removal := s.removalOf("db1")
 	opened := make(chan struct{})
 	events.gate.Store(&opened)
-	stream, err := s.hostClient("db1").Watch(t.Context(), nil)
+	stream, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	defer stream.Close()
 	s.mustSubmit(removal)

@@ -23,14 +23,12 @@ func (a personRead) concerns(r fsm.Request) bool {
 
 // concerning returns the requests that the caller may see and that pass the filter, newest first.
 func (a personRead) concerning(keep func(fsm.Request) bool) []fsm.Request {
-	return a.listed(a.state.RequestsWhere(func(r *fsm.Request) bool { return keep(*r) && a.concerns(*r) }))
+	return newestFirst(a.state.RequestsWhere(func(r *fsm.Request) bool { return keep(*r) && a.concerns(*r) }))
 }
 
-// listed puts the newest request first, and leaves out those that the caller's release cannot verify.
-func (a personRead) listed(found []fsm.Request) []fsm.Request {
-	rules := knownRules(a.request)
+func newestFirst(found []fsm.Request) []fsm.Request {
 	slices.Reverse(found)
-	return slices.DeleteFunc(found, func(r fsm.Request) bool { return isTooNew(r.Body, rules) })
+	return found
 }
 
 // includesEnded reports whether the caller asks for ended requests too.
@@ -54,9 +52,6 @@ func (a personRead) find(what string, find func(string) (fsm.Request, error), gr
 	switch {
 	case err == nil && !a.concerns(r):
 		return fsm.Request{}, missing
-	case err == nil && isTooNew(r.Body, knownRules(a.request)):
-		return fsm.Request{}, broker.Refusef(broker.Invalid, "upgrade pim-ssh to 0.7.0 or later",
-			"%s is for one command, which this release of pim-ssh cannot show", r.ID)
 	case err == nil:
 		return r, nil
 	case broker.KindOf(err) != broker.Conflict:
@@ -82,7 +77,7 @@ func (a personRead) find(what string, find func(string) (fsm.Request, error), gr
 }
 
 func inbox(a personRead) ([]fsm.Request, error) {
-	return a.listed(a.state.Inbox(a.signer, a.now)), nil
+	return newestFirst(a.state.Inbox(a.signer, a.now)), nil
 }
 
 // requests returns a handler that lists the requests selected by find(). It adds details from the audit log after

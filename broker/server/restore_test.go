@@ -43,7 +43,7 @@ func TestHostStreamBeginsWithTheRestore(t *testing.T) {
 			at := from - 1
 			after = &at
 		}
-		stream, err := s.hostClient("db1").Watch(t.Context(), after)
+		stream, err := watchAsHost(t.Context(), s.hostClient("db1"), after)
 		s.must(err)
 		restored := false
 		for {

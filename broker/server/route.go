@@ -35,7 +35,7 @@ func (g checkedRoute) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.server.logFailure(r, err)
 		answerError(w, err)
 	case answer != nil:
-		g.server.logFailure(r, answerWith(w, http.StatusOK, forRules(answer, knownRules(r))))
+		g.server.logFailure(r, answerWith(w, http.StatusOK, answer))
 	}
 }
 

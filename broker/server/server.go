@@ -277,7 +277,6 @@ func (s *Server) handlers() map[string]handler {
 		"GET /v1/past-requests":              s.pastRequests,
 		"GET /v1/revocations/{id}":           s.revocation,
 		"GET /v1/early-ends":                 s.read(s.earlyEnds),
-		"GET /v1/events-of/{person}":         s.eventsOf,
 		"GET /v1/deliveries":                 s.leadersDeliveries,
 		"GET /v1/peer/deliveries":            s.peerDeliveries,
 		"GET /v1/peer/index":                 s.peerIndex,

@@ -279,9 +279,9 @@ func TestAHostGetsTheEndOfABlockedSubjectsGrant(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	id := d.logIn("zoe@corp", "id-zoe", "dba").granted()
-	_, reached := d.untilHeartbeat("db1", nil)
+	_, reached := d.untilHeartbeat("db1", statement.Hash{}, nil)
 	d.blockSubject("zoe@corp", "id-zoe")
-	frames, _ := d.untilHeartbeat("db1", &reached)
+	frames, _ := d.untilHeartbeat("db1", statement.Hash{}, &reached)
 	if len(frames) != 1 || frames[0].Ended == nil || broker.StemOf(frames[0].Ended.Request) != id.Stem() {
 		t.Errorf("frames: %+v", frames)
 	}
@@ -350,5 +350,5 @@ func TestSignInsLeaveStreamsForHosts(t *testing.T) {
 		t.Errorf("one more stream: %v", err)
 	}
 	d.wantUsed("streams", 1)
-	d.untilHeartbeat("db1", nil)
+	d.untilHeartbeat("db1", statement.Hash{}, nil)
 }

@@ -3,11 +3,7 @@
 package server
 
 import (
-	"net/http/httptest"
-	"strings"
 	"testing"
-
-	"pim-ssh/broker/api"
 )
 
 // The chain of a large deployment soon fits into no answer. Brokers send it in parts, to clients and to each other.
@@ -30,13 +26,5 @@ func TestALongChainOfLargePoliciesIsSentInParts(t *testing.T) {
 	}
 	if _, filed, err := steward.PublishPolicy(t.Context(), s.deployment.Chain.Proofs()); filed != 0 || err != nil {
 		t.Errorf("publishing it again files %d: %v", filed, err)
-	}
-
-	request := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/policy", nil)
-	request.Header.Set(api.HeaderRules, "5")
-	answer := httptest.NewRecorder()
-	s.server.ServeHTTP(answer, request)
-	if got := strings.Count(answer.Body.String(), `"payload"`); got != 4 {
-		t.Errorf("a client of 0.2.0, which asks once, gets %d of 4 revisions", got)
 	}
 }

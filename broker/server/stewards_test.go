@@ -76,7 +76,7 @@ func TestCustodiansReplaceStewardsInALargePolicy(t *testing.T) {
 func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T) {
 	s, doc := withCustodians(t, 3600)
 	clients := map[string]*client.Client{"saw the announcement": s.joinAs("alice"), "was away": s.joinAs("bob")}
-	open, err := s.hostClient("db1").Watch(t.Context(), nil)
+	open, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	s.frames(open, 2)
 	s.mustSubmit(s.deployment.SignPolicy(doc, "c1", "c2"))
@@ -91,7 +91,7 @@ func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T
 			t.Errorf("the client that %s follows revision %d", which, c.Policy().Revision)
 		}
 	}
-	late, err := s.hostClient("web1").Watch(t.Context(), nil)
+	late, err := watchAsHost(t.Context(), s.hostClient("web1"), nil)
 	s.must(err)
 	for which, frame := range map[string]watch.Frame{"db1": s.frames(open, 2)[1], "web1": s.frames(late, 3)[2]} {
 		if _, err := s.deployment.Chain.Advance(*frame.Policy); err != nil {

@@ -10,10 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/lib/inflight"
-	"pim-ssh/broker/policy"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
@@ -116,11 +113,8 @@ type streamReader interface {
 	name() string
 	// checkAccess returns an error if the reader has no access in this state. It is called before every batch.
 	checkAccess(*fsm.State) error
-	// openingFrames returns frames that bring the reader up to date without replaying events, given how many events it
-	// has already seen.
-	openingFrames(state *fsm.State, seen uint64) []watch.Frame
 	// canResume reports whether a client that missed this many events should have them replayed. If not, the client is
-	// sent the result of openingFrames instead.
+	// sent the result of hostReader.openingFrames instead.
 	canResume(events uint64) bool
 	// resumingFrames returns the frames to send first when a client resumes a stream, before the missed events are
 	// replayed.
@@ -138,13 +132,17 @@ type streamReader interface {
 // errReadLog is returned by streamReader.frames when readLog must be called first.
 var errReadLog = errors.New("the log has to be read first")
 
-// watch streams frames until the reader disconnects, is too slow, or may no longer read.
+// watch answers GET /v1/watch. It streams frames until the user disconnects, is too slow, or may no longer read.
 func (s *Server) watch(w http.ResponseWriter, r *http.Request) (any, error) {
-	who, err := s.watcher(r)
+	shown, err := s.openRead(r)
+	if err == nil && shown.session != nil && !shown.session.Body.Header().SignIn.IsZero() {
+		// Do an empty read as this user, because that fetches the identity provider's keys if the SSO token needs them.
+		err = s.readAs(r.Context(), &shown, func(personRead) error { return nil })
+	}
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.serveStream(w, r, who, func() {})
+	return nil, s.serveStream(w, r, &personReader{read: shown, opened: s.now(), now: s.now, log: s.eventsOrKept}, func() {})
 }
 
 // serveStream streams frames to a reader. It calls admitted() after authorising the reader and before the first frame.
@@ -154,10 +152,7 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 		return err
 	}
 
-	st := &stream{server: s, reader: who, out: w, control: http.NewResponseController(w), knownRules: knownRules(r)}
-	if host, is := who.(*hostReader); is {
-		host.newest, _ = statement.ParseHash(r.Header.Get(api.HeaderPolicy)) // zero if the header is absent
-	}
+	st := &stream{server: s, reader: who, out: w, control: http.NewResponseController(w)}
 	opening, err := st.authorise(r.Context(), after, given)
 	if err != nil {
 		return err
@@ -174,17 +169,16 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	defer release()
 	defer keepConnection(r.Context())()
 
-	if host, is := who.(*hostReader); is && host.knownRules >= feature.StreamCopyDetection {
-		var remove func()
+	if host, is := who.(*hostReader); is {
+		var remove, unsubscribe func()
 		st.copyAt, remove = s.hostStreams.add(host.identity)
 		defer remove()
+		if host.removal == nil {
+			st.wakes, unsubscribe = s.subscribe(host.host, st.next)
+			defer unsubscribe()
+			st.blocks = &blockFeed{digest: host.blocks}
+		}
 	}
-	if host, is := who.(*hostReader); is && host.removal == nil {
-		var unsubscribe func()
-		st.wakes, unsubscribe = s.subscribe(host.host, st.next)
-		defer unsubscribe()
-	}
-	st.blocks = blockFeedOf(who, r)
 
 	if err := st.control.SetReadDeadline(time.Time{}); err != nil {
 		return err
@@ -204,23 +198,6 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	return nil
 }
 
-// watcher identifies the user or host that is opening a stream. A user sends a signed read request in the HTTP headers.
-// A host sends none, and is identified by its TLS client key.
-func (s *Server) watcher(r *http.Request) (streamReader, error) {
-	if key, shown := hostKey(r); shown && r.Header.Get(api.HeaderProof) == "" {
-		return &hostReader{identity: key, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
-	}
-	shown, err := s.openRead(r)
-	if err == nil && shown.session != nil && !shown.session.Body.Header().SignIn.IsZero() {
-		// Do an empty read as this user, because that fetches the identity provider's keys if the SSO token needs them.
-		err = s.readAs(r.Context(), &shown, func(personRead) error { return nil })
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &personReader{read: shown, opened: s.now(), now: s.now, log: s.eventsOrKept}, nil
-}
-
 // stream is one open watch stream to a user or host.
 type stream struct {
 	server  *Server
@@ -229,7 +206,7 @@ type stream struct {
 	control *http.ResponseController
 	next    uint64          // index of the first event that is not sent yet
 	copyAt  chan netip.Addr // receives the address of another machine that uses this host's identity; nil for users
-	blocks  *blockFeed      // tracks the key blocks sent to a host; nil for users, and for hosts older than 0.3.0
+	blocks  *blockFeed      // tracks the key blocks sent to a host; nil for users and removed hosts
 	// wakes notifies a host's stream of new events that may concern the host. It is nil for a user's stream, which is
 	// woken by every event.
 	wakes    *subscription
@@ -238,8 +215,6 @@ type stream struct {
 	// sentView is the latest read of the state that the client has caught up with. The client has been sent every event
 	// that existed at that read.
 	sentView stateView
-
-	knownRules int // the newest rules version that the reader supports
 }
 
 // authorise checks that the client may read the stream, sets the index of the first event to send, and returns the
@@ -254,28 +229,16 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 		if err := st.reader.checkAccess(state); err != nil {
 			return err
 		}
-		switch have := state.Index(); {
-		case !given || after >= have:
-			opening = st.openAt(state, 0)
-		case st.reader.canResume(have-after-1) && (after+1 >= first || isPerson):
+		if have := state.Index(); given && after < have && st.reader.canResume(have-after-1) && (after+1 >= first || isPerson) {
 			st.next = max(after+1, first)
 			opening = st.reader.resumingFrames(state)
-		default:
-			opening = st.openAt(state, after+1)
+		} else if host, is := st.reader.(*hostReader); is { // a user's stream starts at the oldest event that is held
+			st.next = have
+			opening = host.openingFrames(state)
 		}
 		return nil
 	})
 	return opening, err
-}
-
-// openAt returns frames that describe the current state to a host, and positions the stream at the next new event. A
-// user gets no such frames, so a user's stream starts at the oldest event that this broker holds.
-func (st *stream) openAt(state *fsm.State, seen uint64) []watch.Frame {
-	opening := st.reader.openingFrames(state, seen)
-	if opening != nil {
-		st.next = state.Index()
-	}
-	return opening
 }
 
 // start sends the HTTP status and headers, followed by the stream's initial frames.
@@ -422,13 +385,8 @@ func (st *stream) sendHeartbeat() error {
 
 // write sends frames, one per line. A reader that is too slow to accept them is disconnected.
 func (st *stream) write(frames []watch.Frame) error {
-	var unpack policy.Chain
-	if host, is := st.reader.(*hostReader); is && host.newest.IsZero() {
-		unpack = host.chain
-	}
-
 	for _, frame := range frames {
-		line, err := st.server.encoded.frame(forRules(frame, st.knownRules), unpack)
+		line, err := st.server.encoded.frame(frame)
 		if err != nil {
 			return err
 		}

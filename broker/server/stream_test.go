@@ -101,7 +101,7 @@ func TestHostsHearOfADenial(t *testing.T) {
 	s.mustSubmit(s.deployment.Approve("bob", request, func(d *statement.Decision) { d.Verdict = statement.Deny }))
 	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	for policies, after := range []*uint64{&before, nil} {
-		stream, err := s.hostClient("db1").Watch(t.Context(), after)
+		stream, err := watchAsHost(t.Context(), s.hostClient("db1"), after)
 		s.must(err)
 		if frame := s.frames(stream, policies+1)[policies]; frame.Ended == nil || frame.Ended.Request != request.Hash() {
 			t.Errorf("got %+v, want the denial", frame)
@@ -113,7 +113,7 @@ func TestHostsHearOfADenial(t *testing.T) {
 // starts again like a host that lost its disk.
 func TestHostsStreamHasWhatItNeedsToJudge(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	stream, err := s.hostClient("db1").Watch(t.Context(), nil)
+	stream, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	opening := s.frames(stream, 1)[0]
 	if opening.Policy == nil || opening.Policy.Hash() != s.deployment.Chain.Deployment() || opening.Index != nil {
@@ -149,7 +149,7 @@ func TestHostsStreamHasWhatItNeedsToJudge(t *testing.T) {
 	}
 
 	unknown := s.events() + 7
-	again, err := s.hostClient("db1").Watch(t.Context(), &unknown)
+	again, err := watchAsHost(t.Context(), s.hostClient("db1"), &unknown)
 	s.must(err)
 	whole := s.frames(again, 4)
 	if whole[0].Policy == nil || whole[1].Policy == nil || whole[2].Dossier == nil || whole[2].Dossier.Ended == nil ||
@@ -176,7 +176,7 @@ func TestHostsStreamResumesExactly(t *testing.T) {
 	position := &start
 	for i, stem := range want {
 		for _, what := range []string{"dossier", "end"} {
-			stream, err := s.hostClient("db1").Watch(t.Context(), position)
+			stream, err := watchAsHost(t.Context(), s.hostClient("db1"), position)
 			s.must(err)
 			frame := s.frames(stream, 1)[0]
 			got := broker.Stem("")
@@ -328,17 +328,16 @@ func TestOnlyHostsWaitInTheHostsQueue(t *testing.T) {
 	})
 	after := s.events() - 1
 	s.grant("alice", "web-deploy", "web1", brokertest.Key(t))
-	queued := func(client *api.Client) bool {
-		stream, err := client.Watch(t.Context(), &after)
+	queued := func(stream *api.Stream, err error) bool {
 		s.must(err)
 		defer stream.Close()
 		s.frames(stream, 1)
 		return reads.count.Load() > 0
 	}
-	if queued(s.client(api.Config{Policy: s.deployment.Chain.Current(), Reader: s.reader("alice")})) {
+	if queued(s.client(api.Config{Policy: s.deployment.Chain.Current(), Reader: s.reader("alice")}).Watch(t.Context(), &after)) {
 		t.Error("a user waits behind hosts")
 	}
-	if !queued(s.hostClient("web1")) {
+	if !queued(watchAsHost(t.Context(), s.hostClient("web1"), &after)) {
 		t.Error("a host waits ahead of users")
 	}
 }
@@ -372,7 +371,7 @@ func TestBeatIsNoNewerThanTheStateItShows(t *testing.T) {
 		server.cluster = viewHook{server.cluster, func() { frozen.Add(60) }}
 	})
 	before := brokertest.Now() + statement.Time(frozen.Load())
-	stream, err := s.hostClient("db1").Watch(t.Context(), nil)
+	stream, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
 	defer stream.Close()
 	for {
@@ -417,7 +416,7 @@ func TestBeatComesAfterAcknowledgedEvents(t *testing.T) {
 	s.mustSubmit(s.deployment.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "dave"),
 		Grant: string(grant), How: statement.Revoke}, "dave"))
 	behind.empty.Store(3)
-	stream, err := s.hostClient("web1").Watch(t.Context(), &before)
+	stream, err := watchAsHost(t.Context(), s.hostClient("web1"), &before)
 	s.must(err)
 	defer stream.Close()
 	frame, err := stream.Next()

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"sync"
 	"time"
 
@@ -153,7 +154,7 @@ func (a answer) problem() *broker.Error {
 // watch opens a host's watch stream at a broker and returns its frames. The channel is closed when the broker or the
 // caller ends the stream.
 func (c *Cluster) watch(ctx context.Context, at statement.BrokerName, key ed25519.PublicKey,
-	path string) (<-chan watch.Frame, error) {
+	after *uint64) (<-chan watch.Frame, error) {
 	l := c.brokers[at].process()
 	if l == nil {
 		return nil, network.ErrRefused
@@ -161,9 +162,14 @@ func (c *Cluster) watch(ctx context.Context, at statement.BrokerName, key ed2551
 
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(l.ctx, cancel)
-	request := httptest.NewRequest(http.MethodGet, path, nil).WithContext(ctx)
+	path := "/v1/host-watch"
+	if after != nil {
+		path += "?after=" + strconv.FormatUint(*after, 10)
+	}
+	states, _ := io.Pipe() // the simulated host sends no states
+	request := httptest.NewRequest(http.MethodPost, path, states).WithContext(ctx)
 	request.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{PublicKey: key}}}
-	out := &frameWriter{life: l, ctx: ctx, lines: make(chan []byte, 64)}
+	out := &frameWriter{life: l, ctx: ctx, body: states, lines: make(chan []byte, 64)}
 	frames := make(chan watch.Frame, 64)
 
 	go func() {
@@ -193,6 +199,7 @@ func (c *Cluster) watch(ctx context.Context, at statement.BrokerName, key ed2551
 type frameWriter struct {
 	life  *process
 	ctx   context.Context
+	body  io.Closer // the request's body
 	lines chan []byte
 	mu    sync.Mutex // guards head
 	head  http.Header
@@ -227,8 +234,16 @@ func (f *frameWriter) Write(p []byte) (int, error) {
 // Flush does nothing, because Write does not buffer.
 func (f *frameWriter) Flush() {}
 
-// SetReadDeadline does nothing, because ctx ends the stream.
-func (f *frameWriter) SetReadDeadline(time.Time) error { return nil }
+// EnableFullDuplex does nothing, because reads and writes do not share a connection.
+func (f *frameWriter) EnableFullDuplex() error { return nil }
+
+// SetReadDeadline ends the request's body at once, because a broker sets a deadline only to stop reading.
+func (f *frameWriter) SetReadDeadline(deadline time.Time) error {
+	if deadline.IsZero() {
+		return nil
+	}
+	return f.body.Close()
+}
 
 // SetWriteDeadline does nothing, because ctx ends the stream.
 func (f *frameWriter) SetWriteDeadline(time.Time) error { return nil }

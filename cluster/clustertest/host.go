@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -106,15 +105,12 @@ func (h *host) followBrokers(ctx context.Context) {
 // listen opens a watch stream to a broker and applies its frames until it ends.
 func (h *host) listen(ctx context.Context, at statement.BrokerName) {
 	h.mu.Lock()
-	path := "/v1/watch"
-	if h.after != nil {
-		path += "?after=" + strconv.FormatUint(*h.after, 10)
-	}
+	after := h.after
 	h.mu.Unlock()
 
 	called, _ := h.run.history.before()
 	from := h.run.cluster.Now()
-	frames, err := h.run.cluster.watch(ctx, at, h.key.Public().(ed25519.PublicKey), path)
+	frames, err := h.run.cluster.watch(ctx, at, h.key.Public().(ed25519.PublicKey), after)
 	if err != nil {
 		return
 	}
@@ -162,7 +158,7 @@ func (h *host) apply(frame watch.Frame, opening bool, called int64, from stateme
 
 	switch {
 	case frame.Policy != nil:
-		if next, err := h.chain.Advance(*frame.Policy); err == nil {
+		if next, err := h.chain.Extend([]statement.Proof{*frame.Policy}, policy.Chain.Advance); err == nil {
 			h.chain = next
 		}
 	case frame.Restore != nil:

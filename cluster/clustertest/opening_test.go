@@ -35,7 +35,7 @@ func TestBrokersClockDoesNotChooseWhatAHostIsTold(t *testing.T) {
 		for _, ahead := range []statement.Seconds{0, -3600, 3600} {
 			c.SetClock(ahead, follower)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			frames, err := c.watch(ctx, follower, key.Public().(ed25519.PublicKey), "/v1/watch")
+			frames, err := c.watch(ctx, follower, key.Public().(ed25519.PublicKey), nil)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -46,7 +46,7 @@ type Peers interface {
 	// Index asks the leader for its current number of events. It fails if that broker does not lead.
 	Index(ctx context.Context, leader statement.BrokerName) (uint64, error)
 	// Sum asks the leader for the running checksum of its log after the given number of events. The leader must have at
-	// least that many. Sum returns ErrNoSums if the leader's release is too old to have checksums.
+	// least that many.
 	//
 	// The leader must answer without first having a majority confirm its leadership. The caller is still catching up,
 	// and without the caller there may be no majority.

@@ -24,6 +24,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/hoststate"
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
@@ -260,13 +261,13 @@ func (r *archiving) checkAnswers(was before, names ...statement.BrokerName) {
 func (r *archiving) checkHost(name statement.BrokerName, was before, head statement.LogHead) {
 	r.t.Helper()
 	host, err := api.NewClient(api.Config{Policy: r.deployment.Chain.Current(), Address: r.brokers[name].address,
-		Identity: r.host, Blocks: broker.BlocksDigest(nil)})
+		Identity: r.host, Blocks: broker.BlocksDigest(nil), Newest: r.deployment.Chain.Deployment()})
 	r.must(err)
 	defer host.Close()
 	if err := logtree.Extends(host.Record(r.t.Context()), was.seen.LogHead, head); err != nil {
 		r.t.Errorf("%s does not prove the record's growth: %v", name, err)
 	}
-	stream, err := host.Watch(r.t.Context(), new(was.seen.Size-1))
+	stream, err := host.WatchAsHost(r.t.Context(), new(was.seen.Size-1), new(hoststate.Feed))
 	r.must(err)
 	defer stream.Close()
 	policies := uint64(0)

@@ -15,7 +15,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cluster"
 	"pim-ssh/cluster/transport"
 )
 
@@ -106,9 +105,6 @@ func (m *member) Sum(ctx context.Context, leader statement.BrokerName, events ui
 		return statement.Hash{}, err
 	}
 	sum, err := m.calls.Sum(ctx, to, events)
-	if broker.KindOf(err) == broker.Missing {
-		err = fmt.Errorf("%w: %w", cluster.ErrNoSums, err)
-	}
 	return sum, archivedIfExpired(err)
 }
 

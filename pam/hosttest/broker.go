@@ -61,7 +61,7 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 	mux.HandleFunc("POST /v1/statements", b.serveStatements)
 	mux.HandleFunc("POST /v1/pieces", b.serveChunk)
 	mux.HandleFunc("GET /v1/policy", b.policiesFor(w.Chain.Deployment(), identity))
-	mux.HandleFunc("GET /v1/watch", b.serveWatch)
+	mux.HandleFunc("POST /v1/host-watch", b.serveWatch)
 	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.serveKeyPipe)
 	mux.HandleFunc("GET /v1/tile/{path...}", func(w http.ResponseWriter, r *http.Request) {
 		data, err := b.AuditLog.Source()(strings.TrimPrefix(r.URL.Path, "/v1/"))
@@ -153,6 +153,7 @@ func (b *ScriptedBroker) policiesFor(deployment statement.Hash, identity ed25519
 }
 
 func (b *ScriptedBroker) serveWatch(w http.ResponseWriter, r *http.Request) {
+	defer brokertest.DiscardStates(w, r)()
 	key, _ := api.PeerKey(*r.TLS)
 	b.mu.Lock()
 	b.watchQueries = append(b.watchQueries, r.URL.RawQuery)

@@ -42,7 +42,7 @@ type EligibilityList struct {
 	People  []alert.Eligibility        `json:"people"`
 	Answers map[uint64]statement.Proof `json:"answers"` // the reviewers' signed answers, by audit log index
 
-	SSOUsers []alert.Eligibility `json:"sso_users,omitzero" since:"9"` // who has used the role through an SSO group
+	SSOUsers []alert.Eligibility `json:"sso_users,omitzero"` // who has used the role through an SSO group
 }
 
 // Eligibilities returns the users who are eligible for a role, with their use of it and their review status.
@@ -54,12 +54,8 @@ func Eligibilities(ctx context.Context, c *api.Client, role statement.RoleName) 
 // starting at the given index. An empty page marks the end.
 func EventsFor(ctx context.Context, c *api.Client, l summary.Lookup, from uint64) ([]uint64, error) {
 	person := base64.RawURLEncoding.EncodeToString([]byte(l.Person)) // names can contain "+", and queries must not use escapes
-	hosts := ""
-	if l.Hosts { // send the parameter only when needed, because brokers refuse unknown parameters
-		hosts = "&hosts=true"
-	}
-	query := fmt.Sprintf("?person=%s&host=%s&role=%s&id=%s&since=%d&until=%d&first=%d&end=%d&keys=%t&from=%d%s",
-		person, l.Host, l.Role, l.ID, int64(l.Since), int64(l.Until), l.First, l.End, l.Keys, from, hosts)
+	query := fmt.Sprintf("?person=%s&host=%s&role=%s&id=%s&since=%d&until=%d&first=%d&end=%d&keys=%t&hosts=%t&from=%d",
+		person, l.Host, l.Role, l.ID, int64(l.Since), int64(l.Until), l.First, l.End, l.Keys, l.Hosts, from)
 	answer, err := c.Get[api.Indexes](ctx, "/v1/events-for"+query)
 	return answer.Indexes, err
 }

@@ -3,7 +3,6 @@ package reader
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,11 +39,6 @@ type End struct {
 // grant has expired anyway.
 func (e End) IsSettled() bool { return e.State == api.EndConfirmed || e.State == api.EndExpired }
 
-// errOldBroker means that the broker is too old to list the hosts that were dropped from a pool. A grant that selects
-// hosts by label may still be in use on such a host, so its end cannot be confirmed.
-var errOldBroker = errors.New("the broker is too old to list the hosts that were dropped from a pool; ask an operator " +
-	"to upgrade it")
-
 // ReadEnd returns which hosts have confirmed that the grant ended early, or nil if the broker knows of no early end. If
 // only some reports could be read, it returns the partial result together with an error.
 //
@@ -57,12 +51,7 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	}
 
 	claim, err := g.brokers.EarlyEnd(ctx, g.id)
-	isOldBroker := broker.KindOf(err) == broker.Missing // brokers up to 0.3.0 lack this route
-	if isOldBroker && r.Grant.Ended != nil {
-		claim = &api.EarlyEnd{Phase: r.Grant.Phase(g.client.Clock())}
-	} else if isOldBroker {
-		return nil, nil
-	} else if err != nil || claim == nil {
+	if err != nil || claim == nil {
 		return nil, err
 	}
 
@@ -78,15 +67,13 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	end := g.verifyEnd(*claim, endedAt)
 	// Clear Disputed, which accuses the broker of hiding hosts, if the mistake could be ours. Our data may be
 	// incomplete. Or the grant is unverified, so an approver may have excluded hosts that we expect to confirm.
-	if isOldBroker || unread != nil || g.isClaimed {
+	if unread != nil || g.isClaimed {
 		end.Disputed = nil
 	}
 
 	switch {
 	case g.isClaimed && end.Hosts == 0:
 		return nil, cmp.Or(unread, errNoWitness)
-	case isOldBroker && end.State == api.EndConfirmed && g.grant.HasOpenHosts() && len(g.client.Policy().Pools) > 0:
-		return nil, errOldBroker
 	case end.IsSettled():
 		return &end, nil // the end is certain, so any reports that could not be read do not matter
 	}
@@ -257,10 +244,6 @@ func (g *GrantReports) endedOn() []broker.EndedOn {
 	return slices.SortedFunc(maps.Values(ended), func(a, b broker.EndedOn) int { return cmp.Compare(a.Host, b.Host) })
 }
 
-// ErrEndsNotListed is returned by ListUnconfirmed if the broker runs 0.3.0 or older, and so cannot list the grants that
-// ended early.
-var ErrEndsNotListed = errors.New("that requires brokers of release 0.4.0")
-
 // ListUnconfirmed asks the broker which grants were ended early without every host having confirmed it. The list has
 // only grants that concern the user, newest first. Use it only for warnings: it is unverified, and the broker could
 // omit any grant or host.
@@ -268,9 +251,5 @@ func (x *Reports) ListUnconfirmed(ctx context.Context) ([]api.EarlyEnd, error) {
 	if err := x.connect(ctx); err != nil {
 		return nil, err
 	}
-	ends, err := x.brokers.UnconfirmedEnds(ctx)
-	if broker.KindOf(err) == broker.Missing {
-		return nil, ErrEndsNotListed
-	}
-	return ends, err
+	return x.brokers.UnconfirmedEnds(ctx)
 }

@@ -113,7 +113,7 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 	// Some of the hosts that the grant's labels selected may be unknown. Do not write the folder, because its reader
 	// could not tell that hosts are missing.
 	if !g.Input.AllHosts {
-		return broker.Refusef(broker.Invalid, "upgrade the brokers, or specify a copy of the archive with --archive",
+		return broker.Refusef(broker.Invalid, "specify a copy of the archive with --archive",
 			"cannot tell which hosts the labels of %s selected: %w", a.ID, ErrNeedsArchive)
 	}
 

@@ -191,8 +191,8 @@ func TestAnIndexCanLeaveOutButNotAdd(t *testing.T) {
 	for name, index := range map[string]func(summary.Lookup, uint64) ([]uint64, error){
 		"names every event":          func(_ summary.Lookup, from uint64) ([]uint64, error) { return []uint64{from}, nil },
 		"names the same one forever": func(summary.Lookup, uint64) ([]uint64, error) { return []uint64{0}, nil },
-		"is of 0.2.0": func(summary.Lookup, uint64) ([]uint64, error) {
-			return nil, broker.Refusef(broker.Missing, "", "no such route")
+		"is still being built": func(summary.Lookup, uint64) ([]uint64, error) {
+			return nil, broker.Refusef(broker.Unavailable, "", "not ready")
 		},
 	} {
 		s := r.selection(q)

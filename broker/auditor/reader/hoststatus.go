@@ -19,7 +19,7 @@ import (
 
 // hostStatuses is the newest status of each host, as one broker shows it.
 type hostStatuses struct {
-	of  map[statement.HostName]api.HostStateView // nil when reading a copy of the log; hosts that run 0.2.0 or older have no status
+	of  map[statement.HostName]api.HostStateView // nil when reading a copy of the log
 	err error
 }
 
@@ -39,9 +39,7 @@ func (l *Logs) fetchStatuses(ctx context.Context) (s hostStatuses) {
 	for _, view := range views {
 		s.of[view.Host] = view
 	}
-	if broker.KindOf(err) != broker.Missing { // brokers up to 0.2.0 lack this route, which is not an error
-		s.err = err
-	}
+	s.err = err
 	return s
 }
 

@@ -43,8 +43,9 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 	}
 	group.Wait()
 
-	if l.Hosts && slices.ContainsFunc(errs, func(err error) bool { return broker.KindOf(err) == broker.Invalid }) {
-		return nil, broker.Refusef(broker.Missing, "", "a broker is too old to list the enrolments of all hosts")
+	// Callers take the kind Missing to mean that the log has no such grant, so a broker must not be able to cause it.
+	if broker.KindOf(errs[0]) == broker.Missing {
+		errs[0] = broker.Refusef(broker.Unavailable, "", "cannot search the index of %s: %w", x.own.Name, errs[0])
 	}
 	if errs[0] != nil {
 		x.isGone = !x.isUsed

@@ -70,8 +70,8 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 	if err == nil {
 		p.page, err = index(l, 0)
 	}
-	if kind := broker.KindOf(err); kind == broker.Missing || kind == broker.Unavailable {
-		return p, nil // the broker is too old to have an index, or is still building it
+	if broker.KindOf(err) == broker.Unavailable {
+		return p, nil // the broker may still be building its index, so read every event
 	}
 	p.index = index
 	return p, err

@@ -72,8 +72,7 @@ func (g *GrantReports) fetchReporters(ctx context.Context, names []statement.Hos
 		_, invalid := statement.ParseHostName(string(name))
 		return invalid != nil || g.unverified[name] || g.hasHost(name)
 	})
-	// With many hosts, fetch all of the grant's hosts in one search. Repeated searches are especially costly with
-	// brokers up to 0.3.0, which send the whole host list each time.
+	// With many hosts, fetch all of the grant's hosts in one search.
 	if len(names) > 0 && len(g.hosts)+len(names) > ManyHosts {
 		if err := g.fetchScope(ctx); err != nil {
 			return err

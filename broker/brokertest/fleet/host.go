@@ -70,7 +70,7 @@ func newHost(c Config, chain policy.Chain, enrolled Host, number int) (*host, er
 	// Give each host its own source address, because brokers have limits per address.
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(number/250), byte(1+number%250))}}
 	h.config = api.Config{Policy: chain.Current(), Address: c.Address, Identity: enrolled.Identity,
-		Blocks: broker.BlocksDigest(nil), Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+		Blocks: broker.BlocksDigest(nil), Newest: chain.Ref().Hash, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			h.dials.Add(1)
 			return dialer.DialContext(ctx, network, address)
 		}}

@@ -1,5 +1,4 @@
-// Package feature names the first rules version that has each feature. Compare a constant with the version in force, or
-// with the newest version that a client or host supports:
+// Package feature names the first rules version that has each feature. Compare a constant with the version in force:
 //
 //	if state.Rules() >= feature.Proposals {
 //
@@ -12,13 +11,11 @@ const NewestRules = 11
 
 // Features of rules version 5 (release 0.2.0).
 const (
-	ReasonCodes          = 5 // reasons are logged as codes instead of text
-	StatementsOf020      = 5 // brokers accept the message types and fields that release 0.2.0 added
-	PolicyVersion4       = 5 // brokers accept version 4 of the policy format
-	DuplicatesByTerms    = 5 // requests are duplicates only if their times, reasons and tickets match too
-	AnnouncementsToHosts = 5 // hosts are told of revisions that are waiting to take effect
-	StreamCopyDetection  = 5 // brokers notice when two machines connect with one host's identity
-	BreakglassReports    = 5 // brokers accept reports of break-glass sessions
+	ReasonCodes       = 5 // reasons are logged as codes instead of text
+	StatementsOf020   = 5 // brokers accept the message types and fields that release 0.2.0 added
+	PolicyVersion4    = 5 // brokers accept version 4 of the policy format
+	DuplicatesByTerms = 5 // requests are duplicates only if their times, reasons and tickets match too
+	BreakglassReports = 5 // brokers accept reports of break-glass sessions
 )
 
 // Features of rules version 6 (release 0.3.0).
@@ -35,9 +32,6 @@ const (
 	Compression        = 6 // brokers may compress data on disk, which older releases cannot read
 	RecordingHashes    = 6 // brokers accept the hashes of a recording's chunks
 	ReportBatches      = 6 // hosts may send reports in batches
-	ArchivedActivity   = 6 // clients can be told that some reports about a grant have moved to the archive
-	Paging             = 6 // clients fetch further pages of hosts and policies
-	UnreadyCauses      = 6 // clients can read why a host refuses a role
 )
 
 // Features of rules version 7 (release 0.4.0).

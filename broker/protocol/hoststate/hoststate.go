@@ -25,12 +25,11 @@ type State struct {
 	Findings []Finding `json:"conditions,omitempty"`
 	More     int       `json:"more,omitzero"` // how many findings were left out
 
-	// Tally is the host's signed message about how many reports it has sent; see ReportCount. Hosts up to release
-	// 0.3.0 do not send it.
-	Tally *statement.Proof `json:"tally,omitzero" since:"7"`
+	// Tally is the host's signed message about how many reports it has sent; see ReportCount.
+	Tally *statement.Proof `json:"tally,omitzero"`
 
-	// Reaches lists the brokers that answered the host's last doctor check. Hosts up to 0.4.0 do not send it.
-	Reaches []statement.BrokerName `json:"reaches,omitzero" since:"8"`
+	// Reaches lists the brokers that answered the host's last doctor check.
+	Reaches []statement.BrokerName `json:"reaches,omitzero"`
 }
 
 // Finding describes one problem on a host and how to fix it. If Refuses is empty, grants still work.
@@ -74,17 +73,9 @@ func Silent(why string) Finding {
 			"log in with break-glass or at the console; if the machine was rebuilt: pim-ssh host add NAME")
 }
 
-// FromReport derives a State from a host's readiness report, for hosts that do not send a State. policyVersion is the
-// format version of the current policy.
-func FromReport(r broker.Readiness, policyVersion int) State {
-	state := State{Mode: r.Mode, Version: r.Version, PolicyVersion: PolicyVersionOfRelease(r.Version),
-		More: r.Items}
-	if state.PolicyVersion != 0 && state.PolicyVersion < policyVersion {
-		state.Findings = []Finding{RefusesEverything("policy_refused",
-			fmt.Sprintf("pim-hostd %s cannot read the current policy, which has format version %d", r.Version,
-				policyVersion), "upgrade the package pim-ssh-host")}
-	}
-	return state
+// FromReport derives a State from a host's readiness report, for when no broker has a live one.
+func FromReport(r broker.Readiness) State {
+	return State{Mode: r.Mode, Version: r.Version, More: r.Items}
 }
 
 // Every is how often a host sends its state.
@@ -96,23 +87,6 @@ const (
 	MaxFindingRoles = 16
 	MaxFindingText  = 300 // maximum bytes in each text field of a finding, and in the version
 )
-
-// PolicyVersionOfRelease returns the newest policy format version that pim-hostd 0.1.0 or 0.2.0 can read. It returns 0
-// for later releases, which report it in State.PolicyVersion.
-func PolicyVersionOfRelease(version string) int {
-	switch {
-	case strings.HasPrefix(version, "0.1."):
-		return 3
-	case strings.HasPrefix(version, "0.2."):
-		return 4
-	default:
-		return 0
-	}
-}
-
-func isBefore040(version string) bool {
-	return PolicyVersionOfRelease(version) != 0 || strings.HasPrefix(version, "0.3.")
-}
 
 // RefusesRole reports whether the finding blocks any of a role's access.
 func (f Finding) RefusesRole(role statement.RoleName) bool {

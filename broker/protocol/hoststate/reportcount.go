@@ -3,6 +3,7 @@ package hoststate
 import (
 	"encoding/json/v2"
 	"errors"
+	"strings"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -30,7 +31,9 @@ const ReportCountEvery = 30 * time.Second
 // SignsReportCounts reports whether a version of pim-hostd is new enough to send a ReportCount. Auditors take the
 // version from the host's signed readiness report. A broker that withholds the ReportCount therefore cannot pretend
 // that the host is too old to send one.
-func SignsReportCounts(version string) bool { return !isBefore040(version) }
+func SignsReportCounts(version string) bool {
+	return !strings.HasPrefix(version, "0.1.") && !strings.HasPrefix(version, "0.2.") && !strings.HasPrefix(version, "0.3.")
+}
 
 // reportCountKind is the message kind under which report counts are signed, so that a count cannot pass for a report.
 const reportCountKind statement.Kind = "tally"

@@ -52,26 +52,22 @@ type Frame struct {
 	Removal *statement.Proof `json:"removal,omitzero"` // an operator's removal of this host
 	Beat    statement.Time   `json:"beat,omitzero"`    // the broker's clock
 
-	// Announced is the next policy revision, which is still waiting to take effect. It is not sent to hosts on release
-	// 0.1.0.
+	// Announced is the next policy revision, which is still waiting to take effect.
 	Announced *statement.Proof `json:"announced,omitzero"`
 
-	// CopyAt warns a host that another machine, at this address, is using its identity key. It is not sent to hosts on
-	// release 0.1.0.
+	// CopyAt warns a host that another machine, at this address, is using its identity key.
 	CopyAt netip.Addr `json:"copy_at,omitzero"`
 
-	// Blocks tells a host which keys were blocked or unblocked. A host gets such frames only if it sent a digest of its
-	// own list of blocks when it connected. They carry no event index.
+	// Blocks tells a host which keys were blocked or unblocked. Such frames carry no event index.
 	Blocks *BlocksFrame `json:"blocks,omitzero"`
 
 	// Checkpoint accompanies a heartbeat to a host. It is the newest signed checkpoint of the broker's audit log.
 	Checkpoint string `json:"checkpoint,omitzero"`
-	// Rules is the rules version in force, and is set in heartbeats to hosts. A host on release 0.1.0 sends no reports
-	// until it has received this value.
+	// Rules is the rules version in force, and is set in heartbeats to hosts.
 	Rules int `json:"rules,omitzero"`
 	// CeilingUntil accompanies a heartbeat to a host that has reached its daily limit of reports, and says when the
 	// limit resets.
-	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
+	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
 }
 
 // EndedFrame tells a host that a grant has ended. It is accepted without a user's signature, because it can only take
@@ -85,7 +81,7 @@ type EndedFrame struct {
 
 	// Span includes the latest time at which the request could give access. This tells the host how long it must
 	// remember that the grant has ended.
-	Span broker.RequestSpan `json:"span,omitzero" since:"6"`
+	Span broker.RequestSpan `json:"span,omitzero"`
 }
 
 // BlocksFrame carries the signed messages that block and unblock keys, in audit log order.

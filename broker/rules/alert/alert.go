@@ -26,16 +26,16 @@ type Alert struct {
 	Host     statement.HostName `json:"host,omitzero"`
 	Request  broker.RequestID   `json:"request,omitzero"`
 	Network  string             `json:"network,omitzero"`
-	Text     string             `json:"text"`                       // may quote text from users and hosts
-	Next     string             `json:"next"`                       // the command to type
-	Drill    bool               `json:"drill,omitzero" since:"7"`   // use IsDrill instead of reading this field
-	Routine  bool               `json:"routine,omitzero" since:"8"` // the alert needs no acknowledgement; see routine.go
+	Text     string             `json:"text"`             // may quote text from users and hosts
+	Next     string             `json:"next"`             // the command to type
+	Drill    bool               `json:"drill,omitzero"`   // use IsDrill instead of reading this field
+	Routine  bool               `json:"routine,omitzero"` // the alert needs no acknowledgement; see routine.go
 	// OthersUntil is the time until which a user whom the alert involves must leave it to others. It is set when a
 	// revision removes the last of those others.
-	OthersUntil statement.Time `json:"others_until,omitzero" since:"10"`
+	OthersUntil statement.Time `json:"others_until,omitzero"`
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
-	ClosedBy       SignOff          `json:"closed_by,omitzero" since:"10"`
+	ClosedBy       SignOff          `json:"closed_by,omitzero"`
 	AlsoOn         string           `json:"also_on,omitzero"` // hosts that reported the same cause later; see Listed
 }
 

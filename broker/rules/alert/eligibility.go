@@ -20,14 +20,14 @@ type Eligibility struct {
 	Since       statement.Time     `json:"since,omitzero"`
 	Grants      int                `json:"grants"`
 	LastUsed    statement.Time     `json:"last_used,omitzero"`
-	LastBackup  statement.Time     `json:"last_backup,omitzero" since:"8"` // only for the backup job
+	LastBackup  statement.Time     `json:"last_backup,omitzero"` // only for the backup job
 	Recommended Outcome            `json:"recommended,omitzero"`
 	Due         statement.Time     `json:"due,omitzero"`     // the deadline of the current review round, if the user is in it
 	Outcome     Outcome            `json:"outcome,omitzero"` // empty if the user is not in a review round
 	By          statement.Person   `json:"by,omitzero"`      // the reviewer; empty if nobody answered
 	Answer      uint64             `json:"answer,omitzero"`  // the audit log index of the reviewer's answer
 
-	SSOGroups []policy.Name `json:"sso_groups,omitzero" since:"9"` // only in the result of SSOUsers
+	SSOGroups []policy.Name `json:"sso_groups,omitzero"` // only in the result of SSOUsers
 }
 
 // Outcome is the result of an eligibility review for one user.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
@@ -109,17 +108,13 @@ func BreakglassSessions(ctx context.Context, c *cli.Connection) (all []Breakglas
 }
 
 // singleSessions returns the unreviewed break-glass and console sessions, listing each session of a drill separately.
-// Brokers show these sessions only to operators, auditors and stewards, so other users get an empty result. The result
-// is also empty with brokers of release 0.1.0, which do not track these sessions.
+// Brokers show these sessions only to operators, auditors and stewards, so other users get an empty result.
 func singleSessions(ctx context.Context, c *cli.Connection) (all []BreakglassSession, invalid int, err error) {
 	if !c.Oversees() {
 		return nil, 0, nil
 	}
 
 	views, err := cli.Read(ctx, c, (*api.Client).Entries)
-	if broker.KindOf(err) == broker.Missing {
-		return nil, 0, nil
-	}
 	if err != nil || len(views) == 0 {
 		return nil, 0, err
 	}

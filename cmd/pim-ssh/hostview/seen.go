@@ -1,7 +1,6 @@
 package hostview
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -36,10 +35,9 @@ func SilentSinceRestore(ctx context.Context, c *cli.Connection, cluster api.Clus
 	if cluster.Epoch == 0 {
 		return nil
 	}
-	since := cmp.Or(cluster.RestoredAt, c.Clock().Add(-freshFor)) // older brokers do not give the time
 	seen, _ := List(ctx, c)
 	for _, host := range seen {
-		if host.LastSeen <= since {
+		if host.LastSeen <= cluster.RestoredAt {
 			names = append(names, host.Name)
 		}
 	}
@@ -85,7 +83,7 @@ func WithStates(ctx context.Context, c *cli.Connection, filter api.HostFilter, a
 		host.Fresh = c.Clock().Sub(host.LastSeen) <= freshFor
 		host.HardLimitUntil = views[name].CeilingUntil
 		if readiness := views[name].Readiness; readiness != nil {
-			host.setReported(*readiness, c.Policy().V)
+			host.setReported(*readiness)
 		}
 		if state, known := states[name]; known {
 			host.setLive(state)
@@ -129,8 +127,8 @@ func queryEachBroker(ctx context.Context, c *cli.Connection, filter api.HostFilt
 	return all
 }
 
-// SearchUnverified asks the brokers for the hosts that match a filter, and does not verify the answer. If the brokers do not
-// support searching, it returns all hosts. On error it returns none.
+// SearchUnverified asks the brokers for the hosts that match a filter, and does not verify the answer. If the filter is
+// too long for a search, it returns all hosts. On error it returns none.
 func SearchUnverified(ctx context.Context, brokers *api.Client, filter api.HostFilter) []api.HostView {
 	found, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter})
 	if !errors.Is(err, api.ErrCannotSearch) {

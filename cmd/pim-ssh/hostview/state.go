@@ -20,7 +20,7 @@ import (
 const maxRefusals = 5
 
 // readStates returns the live state of the named hosts, or of all hosts if none is named. The result is empty if the
-// user may not see states, or if the brokers are older than 0.3.0.
+// user may not see states.
 func readStates(ctx context.Context, c *cli.Connection,
 	only ...statement.HostName) (map[statement.HostName]api.HostStateView, error) {
 	if !c.Oversees() {
@@ -32,7 +32,7 @@ func readStates(ctx context.Context, c *cli.Connection,
 		return nil, err
 	}
 	views, err := brokers.HostStatesOf(ctx, only...)
-	if err != nil && broker.KindOf(err) != broker.Missing {
+	if err != nil {
 		return nil, err
 	}
 
@@ -52,15 +52,14 @@ func (h *Host) setLive(view api.HostStateView) {
 
 // setReported fills in h from the host's last readiness report. A host that no broker has seen recently is marked as
 // silent, whatever it reported.
-func (h *Host) setReported(last broker.Readiness, policyVersion int) {
-	state := hoststate.FromReport(last, policyVersion)
+func (h *Host) setReported(last broker.Readiness) {
+	state := hoststate.FromReport(last)
 	h.ReportedAt = last.At
-	count := len(state.Findings) + state.More
 	if !h.Fresh {
 		state.Findings = append(state.Findings, hoststate.Silent("no broker has seen it for over a minute"))
 	}
 	h.setState(state)
-	h.Count = count
+	h.Count = last.Items
 }
 
 func (h *Host) setState(state hoststate.State) {
@@ -97,7 +96,7 @@ func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
 
 	if report.What != "" {
 		host.setReported(broker.Readiness{At: report.At, Items: len(report.Items),
-			Mode: report.Mode, Version: report.Version}, c.Policy().V)
+			Mode: report.Mode, Version: report.Version})
 		host.setFindings(hoststate.State{Mode: report.Mode, Findings: host.Refusals, More: len(report.Items)},
 			report)
 	}
@@ -172,8 +171,8 @@ func (h Host) readyText() string {
 		return text.Count(h.Count, "finding")
 	case h.Checking:
 		return "checking"
-	// Do not say "ready to enforce" for a host that sends no live status. Its pim-hostd may be too old to test whether
-	// enforcing would work.
+	// Do not say "ready to enforce" without a live status, because a report may not include a trial run of
+	// pim-hostd enforce.
 	case h.Mode == statement.Observing && !h.live:
 		return "no finding"
 	case h.Mode == statement.Observing:
@@ -340,12 +339,10 @@ func (h Host) WhyBlocksFail() string {
 		return "has not reported whether it enforces the policy"
 	case h.Mode != statement.Enforcing:
 		return "is in observe mode"
-	case hoststate.PolicyVersionOfRelease(h.Version) != 0:
-		return "runs pim-hostd " + h.Version + ", which does not support key blocks"
 	case !h.Fresh:
 		return "has no contact with the brokers"
 	case !h.live:
-		return "may be connected to a broker older than 0.3.0, which does not send key blocks to hosts"
+		return "has not sent its status to the brokers"
 	}
 	return ""
 }

@@ -19,12 +19,8 @@ func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
 	}{
 		"it enforces and sends its state": {func(*Host) {}, ""},
 		"it only observes":                {func(h *Host) { h.Mode = statement.Observing }, "is in observe mode"},
-		"it runs an older release": {func(h *Host) {
-			h.Version = "0.2.0"
-			h.live = false
-		}, "does not support key blocks"},
-		"it is silent":              {func(h *Host) { h.Fresh = false }, "no contact"},
-		"an older broker serves it": {func(h *Host) { h.live = false }, "broker older than 0.3.0"},
+		"it is silent":                    {func(h *Host) { h.Fresh = false }, "no contact"},
+		"it has no live status":           {func(h *Host) { h.live = false }, "has not sent its status"},
 	} {
 		host := Host{Mode: statement.Enforcing, Version: "0.3.0", Fresh: true, live: true}
 		c.change(&host)

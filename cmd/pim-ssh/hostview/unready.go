@@ -15,7 +15,7 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 	if err != nil || c.Quiet {
 		return
 	}
-	unready, _ := brokers.Unready(ctx, id) // Ignore the error: brokers of version 0.1.0 lack this endpoint.
+	unready, _ := brokers.Unready(ctx, id) // a failure only costs these warnings
 
 	if len(unready.Observing) > 0 {
 		c.Term.Info("grants have no effect on %s yet; until pim-hostd enforce is run there, log in as you did before",

@@ -98,7 +98,7 @@ func readKeyUses(ctx context.Context, c *cli.Connection) (hostview.KeyUses, []br
 	if err != nil {
 		return hostview.KeyUses{}, nil, err.Error()
 	}
-	// On error, assume that no key is blocked. Brokers of version 0.1.0 cannot list blocked keys.
+	// On error, assume that no key is blocked.
 	blocked, _ := brokers.BlockedKeys(ctx)
 	return uses, blocked, ""
 }

@@ -112,7 +112,7 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 	}
 	for _, b := range answering {
 		if b.Reaches == nil {
-			return unchecked(fmt.Errorf("%s did not report which brokers it reaches; it may need an upgrade", b.Name))
+			return unchecked(fmt.Errorf("%s did not report which brokers it reaches", b.Name))
 		}
 	}
 	return present("%d of %d voting brokers answer and reach each other, as reported by %s", len(answering), voters, shown.AnsweredBy)

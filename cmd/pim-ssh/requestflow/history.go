@@ -34,10 +34,6 @@ func ReadPast(ctx context.Context, c *cli.Connection) (PastRequests, error) {
 	shown, err := cli.Read(ctx, c, func(brokers *api.Client, ctx context.Context) (summary.PastRequests, error) {
 		return auditquery.PastRequests(ctx, brokers)
 	})
-	if broker.KindOf(err) == broker.Missing {
-		return PastRequests{Notes: []string{"brokers before release 0.4.0 show a request only until an hour after it ends"}}, nil
-	}
-
 	p := PastRequests{whyRevoked: map[broker.RequestID]string{}}
 	failures := []error(nil)
 	for _, one := range shown.Requests {

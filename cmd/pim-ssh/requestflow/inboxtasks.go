@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
@@ -64,9 +63,6 @@ func accessReviewItems(ctx context.Context, c *cli.Connection) (items []InboxIte
 // blockedKeyItems returns the blocked keys that the policy still lists.
 func blockedKeyItems(ctx context.Context, c *cli.Connection) (items []InboxItem, _ error) {
 	blocked, err := blocklist.BlockedKeys(ctx, c)
-	if broker.KindOf(err) == broker.Missing { // Brokers of version 0.1.0 lack this endpoint.
-		return nil, nil
-	}
 	var keys []statement.Key
 	for _, b := range blocked {
 		keys = append(keys, b.Key)

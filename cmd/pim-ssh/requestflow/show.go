@@ -157,7 +157,7 @@ func endedOn(ctx context.Context, c *cli.Connection, reports *reader.GrantReport
 }
 
 // whyRevoked returns the unverified reason for a revocation. It returns "" if the grant was not revoked, or the brokers
-// are too old to report reasons.
+// no longer hold it.
 func whyRevoked(ctx context.Context, c *cli.Connection, r client.Request) string {
 	if r.Grant == nil || r.Grant.Phase(c.Clock()) != broker.PhaseRevoked {
 		return ""

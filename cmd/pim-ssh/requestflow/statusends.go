@@ -2,7 +2,6 @@ package requestflow
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"pim-ssh/broker"
@@ -27,10 +26,6 @@ type unconfirmedJSON struct {
 // reports, and any that the broker left out are put first.
 func unconfirmedEnds(ctx context.Context, c *cli.Connection, reports *reader.Reports, own []client.Request) ([]api.EarlyEnd, error) {
 	listed, err := requestview.ListUnconfirmed(ctx, c)
-	if errors.Is(err, reader.ErrEndsNotListed) { // not fatal: the user's own grants are still checked below
-		err = nil
-	}
-
 	toCheck := lists.Drop(own, func(r client.Request) bool {
 		return r.Grant == nil || r.Grant.Ended == nil || c.Clock() >= r.Grant.Until ||
 			slices.ContainsFunc(listed, func(end api.EarlyEnd) bool { return end.Grant == r.Grant.ID })

@@ -58,7 +58,7 @@ func (a Attacker) Serve(l net.Listener) *Broker {
 	a.T.Helper()
 	b := a.newBroker()
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/watch", b.watch)
+	mux.HandleFunc("POST /v1/host-watch", b.watch)
 	mux.HandleFunc("POST /v1/statements", b.acceptMessage)
 	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.keyPipe)
 
@@ -174,6 +174,7 @@ func (b *Broker) openStream() (lines chan []byte, end func()) {
 }
 
 func (b *Broker) watch(w http.ResponseWriter, r *http.Request) {
+	defer brokertest.DiscardStates(w, r)()
 	lines, end := b.openStream()
 	defer end()
 	w.Header().Set("Content-Type", "application/x-ndjson")

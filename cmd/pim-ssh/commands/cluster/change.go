@@ -13,7 +13,6 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
@@ -306,7 +305,7 @@ func warnOfStrandedHosts(ctx context.Context, c *cli.Connection, brokers *api.Cl
 	}
 
 	if unknown > 0 {
-		c.Term.Info("%s did not report which brokers are reachable; releases before 0.5.0 never do", text.Count(unknown, "host"))
+		c.Term.Info("%s did not report which brokers are reachable", text.Count(unknown, "host"))
 	}
 	if len(stranded) > 0 {
 		c.Term.Warn("warning: these hosts have not reported reaching another broker, and may get no grants or revocations "+
@@ -355,9 +354,6 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 		c.Term.Info("all brokers now use rules version %d", body.Rules)
 		c.Term.Info("upgrade pim-ssh for auditors and the backup job: an older one cannot back up this audit log, " +
 			"and may wrongly report it as FAILED")
-		if body.Rules == feature.CommandGrants {
-			c.Term.Info("single commands need 0.7.0 for approvers and hosts: an older pim-ssh does not list such requests or grants")
-		}
 	}
 	return nil
 }

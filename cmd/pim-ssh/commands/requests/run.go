@@ -268,12 +268,9 @@ func (r *commandRun) request(ctx context.Context, role statement.RoleName) error
 
 	r.flags.CleansUp = true
 	if r.filed, r.private, err = requestflow.SignAndSubmit(ctx, c, body, r.flags); err == nil && len(r.filed.Needs) > 0 {
-		c.Term.Info("requested one command as %s on %s; to approve it, an approver with pim-ssh 0.7.0 or later runs:\n  pim-ssh approve %s", r.command.Account,
+		c.Term.Info("requested one command as %s on %s; to approve it, an approver runs:\n  pim-ssh approve %s", r.command.Account,
 			hosts[0], cli.ShortID(r.filed.ID()))
 		requestflow.PrintMissingApprovals(c, r.filed)
-	}
-	if broker.KindOf(err) == broker.Invalid && strings.Contains(err.Error(), `"command"`) { // 0.6.0 names the unknown field
-		return cli.Invalid("ask an operator to upgrade the brokers, and then run pim-ssh cluster rules 10", "the brokers are older than 0.7.0")
 	}
 	return err
 }

@@ -124,6 +124,8 @@ type threeBrokers struct {
 
 	index map[string]http.HandlerFunc // each broker's handler for index queries; nil if it has no index
 
+	deniedRoute string // the path below /v1/ that the brokers claim not to serve
+
 	rules         int               // the rules version that the brokers report
 	laterPolicies []statement.Proof // served after the deployment's own revisions
 }
@@ -169,6 +171,10 @@ func (three *threeBrokers) routes(name string) http.Handler {
 			writeJSON(w, api.Policies{Policies: slices.Concat(three.chain.Proofs(), three.laterPolicies)}, 200)
 		case three.down[name]:
 			writeJSON(w, api.Problem{Kind: "unavailable"}, 503)
+		case path == three.deniedRoute:
+			denyRoute(w)
+		case path == "host-states":
+			writeJSON(w, api.HostStates{}, 200)
 		case path == "cluster":
 			writeJSON(w, api.Cluster{Rules: three.rules}, 200)
 		case three.index[name] != nil && path == "events-for":

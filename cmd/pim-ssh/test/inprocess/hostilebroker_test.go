@@ -35,10 +35,11 @@ type hostileBroker struct {
 	removed            []statement.Proof
 	standing           []api.HostReport
 	states             []api.HostStateView
-	proposals          *api.Proposals  // if nil, the route does not exist, as in release 0.2.0
-	revocations        int             // the HTTP status with which reading a revocation fails; if 0, the route does not exist
-	earlyEnd           *api.EarlyEnd   // if nil, the route does not exist, as in release 0.3.0
-	breakglassSessions []api.EntryView // if nil, the routes for these and for reviews do not exist
+	proposals          *api.Proposals // if nil, the route does not exist
+	revocations        int            // the HTTP status with which reading a revocation fails; if 0, the broker has forgotten the grant
+	earlyEnd           *api.EarlyEnd
+	breakglassSessions []api.EntryView // if nil, reading these and reviews fails
+	deniedRoute        string          // the path that the broker claims not to serve
 	activity           []statement.Proof
 	submit             func(statement.Proof) (any, int)
 	approvers          []statement.Person // the users who approve every request
@@ -88,8 +89,8 @@ func (o *hostileBroker) routes() http.Handler {
 		}
 		writeJSON(w, shown, 200)
 	})
-	mux.HandleFunc("GET /v1/host-search", func(w http.ResponseWriter, r *http.Request) { // as in release 0.3.0
-		writeJSON(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+	mux.HandleFunc("GET /v1/host-search", func(w http.ResponseWriter, r *http.Request) {
+		writeJSON(w, api.HostMatches{}, 200) // the client then fetches the whole list
 	})
 	mux.HandleFunc("GET /v1/standing", func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, api.HostReports{Hosts: o.standing}, 200)
@@ -99,24 +100,20 @@ func (o *hostileBroker) routes() http.Handler {
 	})
 	mux.HandleFunc("GET /v1/proposals", func(w http.ResponseWriter, r *http.Request) {
 		if o.proposals == nil {
-			writeJSON(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+			denyRoute(w)
 			return
 		}
 		writeJSON(w, o.proposals, 200)
 	})
 	mux.HandleFunc("GET /v1/revocations/{id}", func(w http.ResponseWriter, r *http.Request) {
 		if o.revocations == 0 {
-			writeJSON(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+			writeJSON(w, api.Problem{Kind: string(broker.Missing), Message: "no such grant"}, 404)
 			return
 		}
 		writeJSON(w, api.Problem{Kind: string(broker.Unavailable), Message: "its history is damaged"}, o.revocations)
 	})
 	mux.HandleFunc("GET /v1/early-ends", func(w http.ResponseWriter, r *http.Request) {
-		if o.earlyEnd == nil {
-			writeJSON(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
-			return
-		}
-		if !r.URL.Query().Has("grant") && o.earlyEnd.State != api.EndUnconfirmed {
+		if o.earlyEnd == nil || (!r.URL.Query().Has("grant") && o.earlyEnd.State != api.EndUnconfirmed) {
 			writeJSON(w, api.EarlyEnds{}, 200)
 			return
 		}
@@ -146,10 +143,6 @@ func (o *hostileBroker) routes() http.Handler {
 		writeJSON(w, o.showGrant(o.honestGrant()), 200)
 	})
 	mux.HandleFunc("GET /v1/requests", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("only") { // as in release 0.3.0
-			writeJSON(w, api.Problem{Kind: string(broker.Invalid), Message: "unknown query parameter"}, 400)
-			return
-		}
 		writeJSON(w, map[string]any{"requests": []any{o.showRequest(o.lastRequest())}}, 200)
 	})
 	mux.HandleFunc("GET /v1/inbox", func(w http.ResponseWriter, r *http.Request) {
@@ -163,7 +156,18 @@ func (o *hostileBroker) routes() http.Handler {
 		writeJSON(w, map[string]any{"grants": grants}, 200)
 	})
 	mux.HandleFunc("GET /v1/watch", func(w http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	return mux
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == o.deniedRoute {
+			denyRoute(w)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+// denyRoute answers as a broker does for a route that does not exist.
+func denyRoute(w http.ResponseWriter) {
+	writeJSON(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
 }
 
 func writeJSON(w http.ResponseWriter, value any, status int) {

@@ -16,36 +16,13 @@ import (
 	"pim-ssh/cmd/pim-ssh/test/clitest"
 )
 
-// Brokers up to 0.3.0 do not list unconfirmed hosts, only those that have reported.
-func TestRevokeWaitsForHostsThroughAnOlderBroker(t *testing.T) {
+func TestRevokeFailsIfTheBrokerDoesNotReportTheEnd(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		ended   bool
-		endedOn []broker.EndedOn
-		code    int
-		want    string
-	}{
-		"confirmed":              {true, []broker.EndedOn{{Host: "db1", At: 1}}, 0, "confirmed by every host (db1)"},
-		"not confirmed":          {true, nil, 5, "revoked, not yet confirmed by db1; sessions there may run until 20"},
-		"the grant is not ended": {false, nil, 5, "the broker does not report that the grant has ended"},
-	} {
-		o := startHostileBroker(t, realIdentity)
-		request := o.request("alice", func(*statement.Request) {})
-		o.filed = []statement.Proof{request}
-		if c.endedOn != nil {
-			o.activity = []statement.Proof{o.endReport("db1", request)}
-		}
-		o.showGrant = func(g api.GrantView) any {
-			g.EndedOn = c.endedOn
-			if c.ended {
-				g.Dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: o.now()}
-			}
-			return g
-		}
-		_, stderr, code := o.user("bob").Run("revoke", string(broker.StemOf(request.Hash()).Grant()), "--wait", "3s")
-		if code != c.code || !strings.Contains(stderr, c.want) {
-			t.Errorf("%s: exit %d\n%s", name, code, stderr)
-		}
+	o := startLyingBroker(t, false)
+	o.earlyEnd = nil
+	_, stderr, code := o.user("bob").Run("revoke", o.id, "--wait", "3s")
+	if code != 5 || !strings.Contains(stderr, "the broker does not report that the grant has ended") {
+		t.Errorf("exit %d\n%s", code, stderr)
 	}
 }
 

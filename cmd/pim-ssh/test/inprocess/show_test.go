@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A broker without the route is no cause for a warning.
+// A broker that has forgotten the grant is no cause for a warning.
 func TestShowSaysWhenItCannotReadWhyAGrantWasRevoked(t *testing.T) {
 	for status, warns := range map[int]bool{0: false, http.StatusServiceUnavailable: true} {
 		o := startHostileBroker(t, realIdentity)

@@ -7,9 +7,12 @@ import (
 	"encoding/hex"
 	"encoding/json/v2"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -134,16 +137,20 @@ func (s *script) reportRefusing(ts *testscript.TestScript, _ bool, args []string
 		Findings: []hoststate.Finding{hoststate.RefusesEverything("test", args[1], "pim-hostd doctor")}})
 }
 
-// reportOldRelease implements "reportoldrelease HOSTKEY.pub". For a minute, h3 reports that it runs release 0.3.0. The
-// argument selects the identity key that enrol saved.
+// reportOldRelease implements "reportoldrelease HOSTKEY.pub [RELEASE POLICYVERSION]". For a minute, the host reports
+// that it runs that release, by default 0.3.0. The first argument selects the identity key that enrol saved.
 func (s *script) reportOldRelease(ts *testscript.TestScript, _ bool, args []string) {
-	s.sendState(ts, args[0], hoststate.State{Mode: statement.Enforcing, Version: "0.3.0", PolicyVersion: 5})
+	args = append(args, "0.3.0", "5")
+	version, err := strconv.Atoi(args[2])
+	ts.Check(err)
+	s.sendState(ts, args[0], hoststate.State{Mode: statement.Enforcing, Version: args[1], PolicyVersion: version})
 }
 
 func (s *script) sendState(ts *testscript.TestScript, hostKey string, state hoststate.State) {
 	identity, err := ssh.ParseRawPrivateKey([]byte(ts.ReadFile(hostKey + ".identity")))
 	ts.Check(err)
-	brokers, err := api.NewClient(api.Config{Policy: s.hosts["h3"].chain.Current(),
+	anyHost := slices.Collect(maps.Values(s.hosts))[0] // they all know the same brokers
+	brokers, err := api.NewClient(api.Config{Policy: anyHost.chain.Current(),
 		Identity: *identity.(*ed25519.PrivateKey)})
 	ts.Check(err)
 	ctx, stop := context.WithCancel(context.Background())
