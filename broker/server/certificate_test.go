@@ -131,7 +131,7 @@ func TestUnlistedCASignsNothing(t *testing.T) {
 // A client with an older policy still reaches such a broker.
 func TestStatusNamesAnUnlistedIdentityKey(t *testing.T) {
 	doc := brokertest.New(t, nil).Chain.Current()
-	status := api.PeerStatus{Name: "b1", Identity: doc.Brokers["b1"].Log, Log: doc.Brokers["b1"].Log}
+	status := api.PeerStatus{Name: "b1", Identity: doc.Brokers["b1"].Log, CA: doc.Brokers["b1"].CA, Log: doc.Brokers["b1"].Log}
 	if why := unlistedKeys(doc, status); !strings.Contains(why, "its identity key") {
 		t.Errorf("got %q", why)
 	}

@@ -240,7 +240,7 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 	}
 	// The CA key need not be listed under this broker's name, because hosts accept the CA key of any broker in the
 	// policy.
-	if status.CA != "" && !slices.Contains(doc.CAKeys(), status.CA) {
+	if !slices.Contains(doc.CAKeys(), status.CA) {
 		found = append(found, "its CA key is not in the policy, so it cannot issue certificates")
 	}
 	if status.Log != listed.Log {

@@ -94,7 +94,7 @@ func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T
 	late, err := watchAsHost(t.Context(), s.hostClient("web1"), nil)
 	s.must(err)
 	for which, frame := range map[string]watch.Frame{"db1": s.frames(open, 2)[1], "web1": s.frames(late, 3)[2]} {
-		if _, err := s.deployment.Chain.Advance(*frame.Policy); err != nil {
+		if next, err := s.deployment.Chain.Extend([]statement.Proof{*frame.Policy}, policy.Chain.Advance); err != nil || next.Ref().Hash != signed.Hash() {
 			t.Errorf("%s cannot follow at once: %v", which, err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
 )
 
@@ -27,6 +28,7 @@ func TestCommandsReportABrokerThatDeniesHavingARoute(t *testing.T) {
 			t.Parallel()
 			o := startLyingBroker(t, false)
 			o.showRevoked()
+			o.breakglassSessions = []api.EntryView{}
 			o.deniedRoute = c.route
 			stdout, stderr, code := o.user(c.user).Run(strings.Fields(strings.Replace(c.line, "ID", o.id, 1))...)
 			if text := strings.Join(strings.Fields(stdout+stderr), " "); !strings.Contains(text, "no such route") {
