@@ -17,48 +17,69 @@ const (
 	refusalRefill = 1.0 / 60 // refusals per second
 )
 
-// allowanceOf picks the rate limiter for a signed message, and the sender whose limit the message counts against.
+// allowance names the rate limits that a signed message counts against.
+type allowance struct {
+	limiter    *ratelimit.Limiter
+	sender     ratelimit.Sender
+	refusals   ratelimit.Sender // see refusalSender
+	poolSource netip.Addr       // the address that an enrolment in a host pool came from; zero for other messages
+}
+
+// allowanceOf picks the rate limits for a signed message. For an enrolment in a host pool, it also records the source
+// address in the command.
 //
 // Each signing key normally has its own limit. SSO users and workload identities could evade that by creating new keys,
 // so each such identity has one limit for all its keys.
 //
 // SSO users who have no rights in the policy share a single limit per identity provider. There may be very many of
 // them, and their messages will be refused anyway.
-func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statement.Key,
-	signer fsm.Signer) (*ratelimit.Limiter, ratelimit.Sender) {
+func (s *Server) allowanceOf(state *fsm.State, m *submission) allowance {
 	doc := state.Chain().Current()
-	ends := state.UrgencyOf(command) == fsm.Urgent
-	_, isPerson := doc.KeyOrPasskeyOwner(key)
-	_, isHost := state.HostOf(key)
+	signer := m.signer
+	ends := state.UrgencyOf(m.Command) == fsm.Urgent
+	_, isPerson := doc.KeyOrPasskeyOwner(m.key)
+	_, isHost := state.HostOf(m.key)
 
+	a := allowance{limiter: &s.unknownKeys, sender: ratelimit.ForKey(m.key), refusals: refusalSender(state, signer)}
 	switch {
 	case !signer.Listed() && !signer.HasRights(doc) && !state.HasOpenRequests(signer):
-		return &s.signedIn, ratelimit.Sender("the group of all users from " + signer.SignIn.Issuer + " who have no access in the policy")
+		a.limiter = &s.signedIn
+		a.sender = ratelimit.Sender("the group of all users from " + signer.SignIn.Issuer + " who have no access in the policy")
 	case !signer.Listed() && ends:
-		return &s.signedInEnds, ratelimit.Sender(signer.Holder())
+		a.limiter = &s.signedInEnds
+		a.sender = ratelimit.Sender(signer.Holder())
 	case !signer.Listed():
-		return &s.signedIn, ratelimit.Sender(signer.Holder())
+		a.limiter = &s.signedIn
+		a.sender = ratelimit.Sender(signer.Holder())
 	case isPerson && ends:
-		return &s.endKeys, ratelimit.ForKey(key)
+		a.limiter = &s.endKeys
 	case isPerson || isHost:
-		return &s.knownKeys, ratelimit.ForKey(key)
-	default:
-		return &s.unknownKeys, ratelimit.ForKey(key)
+		a.limiter = &s.knownKeys
 	}
+
+	// Rate-limit enrolments in a host pool by IP address. Limiting by key would not work, because the machine can sign
+	// with a new key each time.
+	if fsm.EnrolsInPool(m.body) {
+		m.Checks.Source = m.source.String()
+		a.sender = ratelimit.Sender("the address " + m.Checks.Source)
+		a.poolSource = m.source
+	}
+	return a
 }
 
-// takeAllowance counts a signed message against its sender's rate limit.
-//
-// If the message enrols a host in a pool, poolSource is the address that it came from, and otherwise zero. An enrolment
-// over IPv6 also counts against a limit for that address's /64 network.
-func (s *Server) takeAllowance(limiter *ratelimit.Limiter, who ratelimit.Sender, poolSource netip.Addr,
-	weight int) (refund func(), err error) {
-	if err := limiter.Take(who, s.now(), weight); err != nil {
+// takeAllowance counts a signed message against its rate limits. An enrolment in a pool over IPv6 also counts against a
+// limit for that address's /64 network.
+func (s *Server) takeAllowance(ctx context.Context, a allowance, command fsm.Command) (refund func(), err error) {
+	if err := s.refuseUnrecorded(ctx, a.refusals, command); err != nil {
 		return nil, err
 	}
-	refundSender := func() { limiter.Refund(who, weight) }
+	weight := ratelimit.Weight(command.Proof.Payload)
+	if err := a.limiter.Take(a.sender, s.now(), weight); err != nil {
+		return nil, err
+	}
+	refundSender := func() { a.limiter.Refund(a.sender, weight) }
 
-	prefix, isIPv6 := addrlimit.Network(poolSource)
+	prefix, isIPv6 := addrlimit.Network(a.poolSource)
 	if !isIPv6 {
 		return refundSender, nil
 	}

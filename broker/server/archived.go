@@ -176,12 +176,7 @@ func (s *Server) peerHistory(w http.ResponseWriter, r *http.Request) (any, error
 //
 // If the hash cannot be checked, the message is accepted. That is safe because each broker checks the hash again before
 // it deletes any events.
-func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
-	a, is := body.(statement.Archive)
-	if !is {
-		return nil
-	}
-
+func (s *Server) checkArchive(ctx context.Context, a statement.Archive) error {
 	var chain policy.Chain
 	if err := s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { chain = state.Chain() }); err != nil {
 		return err

@@ -28,16 +28,19 @@ type neededChecks struct {
 	enrolment *statement.Factor // set if the message enrols a new TOTP secret
 }
 
-// checksFor returns the checks that a signed message needs, or nil if it needs none. The caller has verified that the
-// signing key belongs to the user whom the message names.
-func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body statement.Body,
-	signer fsm.Signer) *neededChecks {
+// checksFor returns the checks that a user's message needs, or nil if it needs none. A message whose signing key does
+// not belong to the user whom it names gets none, because the state machine will refuse it.
+func (s *Server) checksFor(state *fsm.State, m *submission) (*neededChecks, error) {
 	doc := state.Chain().Current()
+	signer := m.signer
+	if !doc.As(signer.SignIn).HoldsKeyOrPasskey(signer.Person, m.key) {
+		return nil, nil
+	}
 	q := &neededChecks{person: signer.Person, at: s.now(),
-		hook: hook.Question{Statement: proof, Person: signer.Person, SignIn: signer.SignIn}}
+		hook: hook.Question{Statement: m.Proof, Person: signer.Person, SignIn: signer.SignIn}}
 
 	asked := statement.Request{}
-	switch b := body.(type) {
+	switch b := m.body.(type) {
 	case statement.Request:
 		asked = b
 		q.code = b.Code
@@ -45,19 +48,21 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	case statement.Decision:
 		r, held := state.Request(broker.StemOf(b.Request).Request())
 		if !held || b.Verdict != statement.Approve {
-			return nil
+			return nil, nil
 		}
 		asked = r.Body
 		q.code = b.Code
 		q.hook.Request = &r.Dossier.Request
 	case statement.Factor:
 		if b.Action != statement.EnrolFactor {
-			return nil
+			return nil, nil
 		}
 		q.enrolment = &b
 		q.code = b.Code
+	case statement.Review:
+		return nil, checkReviewable(state, b, signer, s.now())
 	default:
-		return nil
+		return nil, nil
 	}
 
 	q.role = doc.Roles[asked.Role]
@@ -66,8 +71,29 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	q.hook.Hosts = asked.Hosts
 	q.hook.Labels = asked.Labels
 	q.hook.Command = asked.Command
-	q.findSeed(state, body, signer, max(state.Now(), s.now()))
-	return q
+	q.findSeed(state, m.body, signer, max(state.Now(), s.now()))
+	return q, nil
+}
+
+// checkReviewable refuses the review of a grant that has not ended, because its holder could still do things that the
+// reviewer has not seen. The check cannot be in the state machine, because existing audit logs contain such premature
+// reviews, and it must keep accepting them.
+func checkReviewable(state *fsm.State, review statement.Review, signer fsm.Signer, now statement.Time) error {
+	if review.Grant == "" {
+		return nil
+	}
+	r, held := state.Request(broker.GrantID(review.Grant).Stem().Request())
+	if !held || r.Grant == nil || !live(*r.Grant, now) {
+		return nil
+	}
+
+	doc := state.ChainFor(signer, now).Current()
+	usual := broker.Review{Person: r.Body.Person, Role: r.Body.Role}
+	if !fsm.MayReview(doc, usual, signer.Person) && !state.MayReview(doc, r.Grant.ID, signer) {
+		return nil
+	}
+	return broker.Refusef(broker.Conflict, "wait until it ends, or end it now: pim-ssh revoke "+review.Grant,
+		"%s lasts until %s and cannot be reviewed before it ends", review.Grant, r.Grant.Until)
 }
 
 // needsNewestState reports whether the leader must do a linearizable read of the state before it runs its own checks on
@@ -183,16 +209,14 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 }
 
 // addChecks runs the checks and adds their results to the command.
-func (s *Server) addChecks(ctx context.Context, q *neededChecks, command fsm.Command, source netip.Addr) (fsm.Command,
-	error) {
+func (s *Server) addChecks(ctx context.Context, q *neededChecks, m *submission) (err error) {
 	if q == nil {
-		return command, nil
+		return nil
 	}
-	var err error
-	if command.Checks, err = s.runChecks(q, source); err == nil {
-		command.Checks.Hook, err = s.askHook(ctx, q, command)
+	if m.Checks, err = s.runChecks(q, m.source); err == nil {
+		m.Checks.Hook, err = s.askHook(ctx, q, m.Command)
 	}
-	return command, err
+	return err
 }
 
 // source returns the address that a message came from. That is the connection's address, unless a broker listed in the

@@ -15,10 +15,6 @@ import (
 // by contacting the other brokers. The state machine cannot make this check, because it does not know which versions
 // each broker's build supports. Only the leader calls checkClusterChange.
 func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) error {
-	if command.Kind != fsm.RaiseRules && command.Kind != fsm.ChangeCluster {
-		return nil
-	}
-
 	var e event.Event
 	var chain policy.Chain
 	err := s.readAsLeader(ctx, func(state *fsm.State) {

@@ -11,8 +11,9 @@
 //     and size).
 //   - Access control: the table in api/routes.go. authenticate.go identifies the caller, and requests.go selects the
 //     requests that they may see.
-//   - Submitting a signed message: statements.go, then checks.go for the checks outside the state machine (allowed
-//     hours, totp.go, package hook). forward.go passes the message to the leader.
+//   - Submitting a signed message: statements.go receives it, and forward.go passes it to the leader. There propose.go
+//     takes it through signers.go, the rate limits in allowance.go, and checks.go for the checks outside the state
+//     machine (allowed hours, totp.go, package hook).
 //   - Streams: stream.go, then hoststream.go for hosts and personstream.go for users.
 //   - Background work: sweep.go records expired grants and requests, providerkeys.go fetches the keys of identity
 //     providers, and package publish writes the audit log files.

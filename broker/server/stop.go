@@ -22,11 +22,8 @@ const lostStopTime = statement.Day
 // cancel a recovery by the custodians.
 //
 // These checks cannot be in the state machine, because it must accept past stops when a cluster is created or restored.
-func (s *Server) checkStop(ctx context.Context, command fsm.Command) error {
-	if command.Kind != fsm.AdoptPolicy {
-		return nil
-	}
-	stop, err := policy.Parse(command.Proof.Payload)
+func (s *Server) checkStop(ctx context.Context, proof statement.Proof) error {
+	stop, err := policy.Parse(proof.Payload)
 	if err != nil || stop.Stops == "" {
 		return nil // not a stop, or a malformed policy, which the state machine will refuse
 	}
