@@ -7,7 +7,6 @@ import (
 	"pim-ssh/broker/lib/addrlimit"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/server/ratelimit"
-	"pim-ssh/broker/statement"
 )
 
 // These constants limit how fast refused messages are written to the audit log, if they come from SSO users who are
