@@ -5,11 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/logtree"
-	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/cluster/storage"
 )
 
@@ -29,9 +25,8 @@ func (n *Node) compactEvents() {
 
 	look := time.NewTicker(compactEvery)
 	defer look.Stop()
-	for mayCompact := false; ; {
-		mayCompact = mayCompact || n.prepareCompaction(ctx)
-		if mayCompact {
+	for {
+		if n.machine.log.Len() >= logtree.Width {
 			n.compact(ctx)
 		}
 		select {
@@ -40,27 +35,6 @@ func (n *Node) compactEvents() {
 			return
 		}
 	}
-}
-
-// prepareCompaction reports whether this broker may start to store events in compressed files. Older releases cannot
-// read those files, so after a downgrade they would find events missing and mark the disk as damaged. To prevent that,
-// it first takes a raft snapshot with the new rules version, which makes an older release refuse to start.
-func (n *Node) prepareCompaction(ctx context.Context) bool {
-	if _, end := n.SealedBundles(); end > 0 {
-		return true
-	}
-
-	isDue := false
-	_ = n.machine.read(func(state *fsm.State) { // if the node has failed, isDue stays false
-		isDue = state.Index() >= logtree.Width && state.Rules() >= feature.Compression
-	})
-	if !isDue {
-		return false
-	}
-
-	err := await(ctx, n.raft.Snapshot())
-	// ErrNothingNewToSnapshot means that the state is already in a snapshot.
-	return err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot)
 }
 
 // compact runs compaction steps until none is left or one fails.

@@ -82,7 +82,7 @@ func (h *busyHost) batch(runs int) statement.Proof {
 	return proof
 }
 
-func TestNodeSealsAfterASnapshotAndStopsAtAnAlteredBundle(t *testing.T) {
+func TestNodeSealsBundlesAndStopsAtAnAlteredBundle(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	l := newSingleNode(t)
 	host := enrolBusyHost(t, l.deployment, l.node)
@@ -90,9 +90,6 @@ func TestNodeSealsAfterASnapshotAndStopsAtAnAlteredBundle(t *testing.T) {
 		host.file(l.node, host.batch(1))
 	}
 	wait.For(t, "a bundle is sealed", func() bool { _, end := l.node.SealedBundles(); return end == 1 })
-	if kept, err := os.ReadDir(l.file(storage.SnapshotsDir)); err != nil || len(kept) != 1 {
-		t.Errorf("no snapshot keeps earlier builds off this disk: %v", err)
-	}
 	large := host.batch(100)
 	host.file(l.node, large)
 	var entry raft.Log

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"encoding/binary"
-	"encoding/json/v2"
 	"errors"
 	"sync"
 
@@ -17,8 +16,8 @@ import (
 )
 
 // policiesKey is the raft.db key under which this broker caches the policy revisions that it knows. The value is an
-// 8-byte count of the events searched so far, followed by the output of policy.Save. A release that does not understand
-// this format searches the events for the policies instead.
+// 8-byte count of the events searched so far, followed by the output of policy.Save. A value in any other format is
+// ignored, and the events are searched for the policies instead.
 var policiesKey = []byte("pim-policies")
 
 // policiesScan is the batch size for searching the events for policy revisions at startup. A running broker also saves
@@ -63,13 +62,6 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 		return err
 	}
 
-	var released struct { // the format of releases up to 0.4.0
-		Read     uint64            `json:"read"`
-		Policies []statement.Proof `json:"policies"`
-	}
-	if json.Unmarshal(data, &released) == nil && p.learn(released.Policies) == nil {
-		p.scanned = max(p.scanned, released.Read)
-	}
 	if stored, err := policy.Load(data[min(8, len(data)):]); err == nil && stored.Deployment() == p.newest().Deployment() {
 		p.followLog(stored)
 		p.scanned = max(p.scanned, binary.BigEndian.Uint64(data))

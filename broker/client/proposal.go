@@ -11,7 +11,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -25,8 +24,10 @@ type Proposal struct {
 	Keys   []statement.Key // the keys that have signed so far
 }
 
-// ErrNoProposals says that the brokers cannot hold a revision that lacks signatures.
-var ErrNoProposals = errors.New("these brokers cannot hold policy proposals: that requires release 0.3.0 and rules version 6")
+// ErrNoProposals is never returned.
+//
+// Deprecated: Proposal returns nil if the brokers cannot hold a revision that lacks signatures.
+var ErrNoProposals = errors.New("these brokers cannot hold policy proposals")
 
 // Proposal returns the revision that waits for signatures, or nil. Stewards, operators, auditors and blockers may ask.
 func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
@@ -35,10 +36,7 @@ func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 		return nil, err
 	}
 	shown, err := brokers.Proposals(ctx)
-	switch {
-	case broker.KindOf(err) == broker.Missing, err == nil && shown.Rules < feature.Proposals:
-		return nil, ErrNoProposals
-	case err != nil || shown.Waiting == nil:
+	if err != nil || shown.Waiting == nil {
 		return nil, err
 	}
 

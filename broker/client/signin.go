@@ -73,13 +73,6 @@ func (c *Client) readSignIn(s SignIn) (*policy.SignIn, error) {
 
 	head := statement.Head{Deployment: c.chain.Deployment(), Person: s.Machine, Created: c.Clock(), SignIn: s.SignIn}
 	says, err := claims.ReadSignIn(doc, head, s.Key)
-	if upgraded := *doc; err != nil && doc.V < policy.SSOVersion {
-		upgraded.V = policy.SSOVersion
-		if _, still := claims.ReadSignIn(&upgraded, head, s.Key); still == nil {
-			return nil, broker.Refusef(broker.Denied, "ask a steward to run: pim-ssh policy renew --upgrade",
-				"the policy still has the SSO rules of release 0.3.0: %w", err)
-		}
-	}
 	if err != nil || !c.joinedAsListed() || says.Person == c.config.Person {
 		return says, err
 	}

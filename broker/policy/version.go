@@ -44,7 +44,3 @@ func (d *Document) HasSSO() bool {
 	}
 	return false
 }
-
-// FirstVersion returns the policy format version that a new deployment starts with. It is always the newest, because
-// some protections need a recent version whichever features the policy uses.
-func (d *Document) FirstVersion() int { return Version }

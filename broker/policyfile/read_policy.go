@@ -61,7 +61,7 @@ func (r *reader) policy(root ast.Node) File {
 	)
 
 	setDefaultAccounts(d)
-	d.V = d.FirstVersion()
+	d.V = policy.Version
 	file.Document = d.Sorted()
 	return file
 }

@@ -13,7 +13,6 @@ import (
 	"pim-ssh/broker/lib/backoff"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/totp"
@@ -75,11 +74,9 @@ func (s *Server) ResealSeeds(ctx context.Context) {
 // errors.
 func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 	var doc *policy.Document
-	var rules int
 	stale := map[statement.Person][]byte{}
 	if err := s.readAsLeader(ctx, func(state *fsm.State) {
 		doc = state.Chain().Current()
-		rules = state.Rules()
 		brokers := recipientsOf(doc)
 		for person, sealed := range state.SealedSeeds() {
 			if _, listed := doc.People[person]; listed && len(brokers.lacking(sealed)) > 0 {
@@ -88,9 +85,6 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 		}
 	}); err != nil || len(stale) == 0 {
 		return 0, nil // this broker is not the leader, or there is nothing to do
-	}
-	if rules < feature.TOTPReencryption {
-		return len(stale), errors.New("re-encrypting TOTP secrets requires rules version 6; run: pim-ssh cluster rules 6")
 	}
 
 	answering := maps.Clone(doc.Brokers)

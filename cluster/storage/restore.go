@@ -13,7 +13,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditlog/carryover"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
@@ -116,7 +115,7 @@ func writeEvents(log *EventLog, from *carryover.Snapshot, events iter.Seq2[[]byt
 	flush := func() error {
 		err := log.Append(log.Len(), batch)
 		batch = batch[:0:0]
-		for err == nil && log.Len() >= logtree.Width && state.Rules() >= feature.Compression && log.NeedsCompaction() {
+		for err == nil && log.Len() >= logtree.Width && log.NeedsCompaction() {
 			err = log.Compact() // Compress as we go. Otherwise the whole audit log would have to fit on the disk uncompressed.
 		}
 		return err

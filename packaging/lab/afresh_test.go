@@ -93,6 +93,7 @@ func TestStartingAfresh(t *testing.T) {
 		},
 		"Uninstall everything": func(t *testing.T, follow func()) {
 			root(t, "db1", "mkdir -p .ssh; echo '"+r.publicKey(t, "dave")+"' >>.ssh/authorized_keys")
+			root(t, "db1", "touch /etc/apt/apt.conf.d/50pim-ssh") // as on a host that was upgraded from 0.7.0
 			follow()
 			r.As(t, "dave", "ssh", "-o", "StrictHostKeyChecking=accept-new", "root@db1",
 				"test ! -e /var/lib/pim-ssh -a ! -e /etc/apt/apt.conf.d/50pim-ssh").Want(t, 0)
@@ -100,20 +101,15 @@ func TestStartingAfresh(t *testing.T) {
 	})
 }
 
-// wantDowngradeRefused checks that db1 refuses a package labelled 0.4.0, from both apt and dpkg. It first removes the
-// file of revision 1, as happens on a host with a long policy history.
+// wantDowngradeRefused checks that db1 refuses a package labelled 0.6.0, from both apt and dpkg.
 func wantDowngradeRefused(t *testing.T, l *labtest.Lab) {
 	l.Exec(t, "db1", "sh", "-exc", `dpkg-deb -R pim-ssh-host_*.deb old
-		sed -i "s/$(dpkg-deb -f pim-ssh-host_*.deb Version)/0.4.0/" old/DEBIAN/control old/DEBIAN/preinst
-		mv /var/lib/pim-ssh/host/policy/00000001.json .
-		dpkg-deb -Znone -b old checks.deb
-		rm old/DEBIAN/preinst
-		dpkg-deb -Znone -b old released.deb
-		apt install -y --allow-downgrades ./released.deb >apt.log 2>&1 && exit 1
-		dpkg -i checks.deb >dpkg.log 2>&1 && exit 1
-		grep 'cannot read this host' apt.log
-		grep 'cannot read this host' dpkg.log
+		sed -i "s/$(dpkg-deb -f pim-ssh-host_*.deb Version)/0.6.0/" old/DEBIAN/control old/DEBIAN/preinst
+		dpkg-deb -Znone -b old old.deb
+		apt install -y --allow-downgrades ./old.deb >apt.log 2>&1 && exit 1
+		dpkg -i old.deb >dpkg.log 2>&1 && exit 1
+		grep 'cannot downgrade to 0.6.0' apt.log
+		grep 'cannot downgrade to 0.6.0' dpkg.log
 		test -z "$(dpkg --audit)"
-		mv 00000001.json /var/lib/pim-ssh/host/policy
 		apt install -y --reinstall ./pim-ssh-host_*.deb`).Want(t, 0)
 }

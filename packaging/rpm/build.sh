@@ -69,10 +69,6 @@ scriptlets() {
   scriptlet "$1" post postinst 'set -- configure upgraded' # also safe on a first install, when no service runs yet
   scriptlet "$1" preun prerm '[ "$1" = 0 ] || exit 0; set -- remove'
   scriptlet "$1" postun postrm '[ "$1" = 0 ] || exit 0; set -- '$erase
-  # Warn about a downgrade to a release before 0.5.0, which does not run check-downgrade itself. A trigger cannot block
-  # the installation, and is not given the version, so assume the newest such release, 0.4.0.
-  [ "$1" != pim-ssh-host ] || printf '%s\n' '%triggerprein -- pim-ssh-host < 0.5.0~' \
-    '[ ! -x /usr/share/pim-ssh/check-downgrade ] || /usr/share/pim-ssh/check-downgrade 0.4.0'
 }
 
 # scriptlet PACKAGE SECTION SCRIPT FIRST-LINE: prints one maintainer script as the section SECTION of the spec file.

@@ -103,7 +103,6 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		func() error { return h.writeBreakglass(ctx) },
 		func() error { return h.lockSchedulers(ctx) },
 		writeNeedrestart,
-		writeAptHook,
 		h.writePenalties,
 		h.exemptKeys().write,
 		h.ownKeys().add,

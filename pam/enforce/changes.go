@@ -65,8 +65,8 @@ func changedFiles(dir, upper string, below *os.Root) ([]Change, error) {
 func (h Host) Changes() []string {
 	files := []string{configfiles.SSHDDropIn, configfiles.CAFile, configfiles.SudoersDropIn, "the PAM stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
 		"the systemd user managers of accounts that require a grant (masked)"}
-	for _, file := range []string{configfiles.AptHookFile, configfiles.NeedrestartDropIn,
-		configfiles.PenaltiesDropIn, configfiles.ExemptKeysDir, configfiles.OwnKeysDir} {
+	for _, file := range []string{configfiles.NeedrestartDropIn, configfiles.PenaltiesDropIn,
+		configfiles.ExemptKeysDir, configfiles.OwnKeysDir} {
 		if _, err := os.Lstat(file); err == nil {
 			files = append(files, file)
 		}

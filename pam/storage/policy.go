@@ -19,9 +19,8 @@ func (s *AgentDir) PutPolicy(chain policy.Chain) error {
 	return errors.Join(s.putRevision(chain, chain.Ref().Revision), s.putHistory(chain))
 }
 
-// putRevision writes one policy revision to its own file. That is the format that releases before 0.5.0 need, in case
-// the host is downgraded. If the policy history is long, it writes nothing, and a downgraded host has to fetch the
-// revisions from the brokers.
+// putRevision writes one policy revision to its own file, from which packaging/check-downgrade.sh reads the policy's
+// version. If the policy history is long, it writes nothing.
 func (s *AgentDir) putRevision(chain policy.Chain, revision uint64) error {
 	if chain.IsLong() {
 		return nil

@@ -202,7 +202,6 @@ func (d *Directory) Begin() Series {
 // writes the events, and may also modify s, which is saved afterwards. If Add fails or is killed, the file exists
 // either in full or not at all.
 func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*Writer) error) error {
-	head.Compressed = true
 	s.Bytes = append(slices.Clone(s.Bytes), 0)
 	s.Checkpoint = string(head.Signed)
 

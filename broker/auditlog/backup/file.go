@@ -50,13 +50,11 @@ type Head struct {
 	// but the first.
 	From  *carryover.Snapshot
 	After statement.LogHead // where the previous part of the series ends; zero in the first part
-
-	Compressed bool // implied if From or After is set; releases 0.1.0 and 0.2.0 cannot read compressed files
 }
 
 // The versions of the layout.
 const (
-	plain      = "1"
+	plain      = "1" // only read
 	compressed = "2"
 )
 
@@ -90,20 +88,12 @@ func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Write
 		return nil, fmt.Errorf("%s: %w", kind, err)
 	}
 
-	w := &Writer{layers: []io.WriteCloser{sealed}}
-	version := plain
-	frames := [][]byte{head.Signed}
-	if head.Compressed || head.From != nil || head.After.Size > 0 {
-		after := append(binary.BigEndian.AppendUint64(nil, head.After.Size), head.After.Root[:]...)
-		version = compressed
-		frames = append(frames, after, head.From.Bytes())
-		deflated, _ := gzip.NewWriterLevel(sealed, gzip.BestSpeed) // fails only for an invalid compression level
-		w.layers = []io.WriteCloser{deflated, sealed}
-	}
+	_, err = io.WriteString(sealed, kind.line(compressed))
+	deflated, _ := gzip.NewWriterLevel(sealed, gzip.BestSpeed) // fails only for an invalid compression level
+	w := &Writer{out: bufio.NewWriterSize(deflated, 64<<10), layers: []io.WriteCloser{deflated, sealed}}
 
-	_, err = io.WriteString(sealed, kind.line(version))
-	w.out = bufio.NewWriterSize(w.layers[0], 64<<10)
-	for _, data := range frames {
+	after := append(binary.BigEndian.AppendUint64(nil, head.After.Size), head.After.Root[:]...)
+	for _, data := range [][]byte{head.Signed, after, head.From.Bytes()} {
 		err = cmp.Or(err, w.frame(data))
 	}
 	return w, err
@@ -160,7 +150,7 @@ func openDecrypted(in io.Reader, kind Kind) (head Head, _ iter.Seq2[[]byte, erro
 		head, err = r.inflate()
 	default:
 		return Head{}, nil, fmt.Errorf("%w: it begins with %.40q instead of %q", ErrForeign, strings.TrimSuffix(string(line), "\n"),
-			strings.TrimSuffix(kind.line(plain), "\n"))
+			strings.TrimSuffix(kind.line(compressed), "\n"))
 	}
 	if err != nil {
 		return Head{}, nil, damaged(err)
@@ -182,7 +172,7 @@ func (r *reader) inflate() (Head, error) {
 	}
 	r.in = bufio.NewReaderSize(inflated, 64<<10)
 
-	head := Head{Compressed: true}
+	var head Head
 	if head.Signed, err = r.frame(maxHead); err != nil {
 		return head, err
 	}

@@ -1,7 +1,9 @@
 package backup
 
 import (
+	"bufio"
 	"bytes"
+	"compress/gzip"
 	"errors"
 	"fmt"
 	mathrand "math/rand/v2"
@@ -25,13 +27,16 @@ func newKey(t *testing.T) *age.X25519Identity {
 	return key
 }
 
-// leaves returns leaves of different sizes, including an empty one. Together they fill more than one of age's chunks.
+// leaves returns leaves of different sizes, including an empty one. The last cannot be compressed, so that
+// they fill more than one of age's chunks.
 func leaves() [][]byte {
 	all := [][]byte{[]byte(canary), {}}
 	for i := range 200 {
 		all = append(all, bytes.Repeat([]byte(fmt.Sprintf("%s %d;", canary, i)), i))
 	}
-	return all
+	noise := make([]byte, 200<<10)
+	mathrand.NewChaCha8([32]byte{}).Read(noise)
+	return append(all, noise)
 }
 
 func sealed(t *testing.T, kind Kind, to ...age.Recipient) []byte {
@@ -164,12 +169,20 @@ func TestLayout(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var inside bytes.Buffer
-	if _, err := inside.ReadFrom(opened); err != nil {
+	buffered := bufio.NewReader(opened)
+	if line, err := buffered.ReadString('\n'); err != nil || line != "pim-ssh/backup/2\n" {
+		t.Fatalf("it begins with %q: %v", line, err)
+	}
+	inflated, err := gzip.NewReader(buffered)
+	if err != nil {
 		t.Fatal(err)
 	}
-	want := []byte("pim-ssh/backup/1\n")
-	for _, part := range append([][]byte{[]byte("head " + canary)}, leaves()...) {
+	var inside bytes.Buffer
+	if _, err := inside.ReadFrom(inflated); err != nil {
+		t.Fatal(err)
+	}
+	var want []byte
+	for _, part := range append([][]byte{[]byte("head " + canary), make([]byte, 40), nil}, leaves()...) {
 		want = append(want, byte(len(part)>>24), byte(len(part)>>16), byte(len(part)>>8), byte(len(part)))
 		want = append(want, part...)
 	}

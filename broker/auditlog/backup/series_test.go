@@ -214,6 +214,13 @@ func readPlaintext(data []byte) (head Head, all [][]byte, err error) {
 	return head, all, nil
 }
 
+func TestAnUncompressedBackupOpens(t *testing.T) {
+	head, all, err := readPlaintext(append([]byte("pim-ssh/backup/1\n"), frames([]byte("head"), []byte("leaf"))...))
+	if err != nil || string(head.Signed) != "head" || len(all) != 1 || string(all[0]) != "leaf" {
+		t.Errorf("%+v, %q, %v", head, all, err)
+	}
+}
+
 func TestCompressedLayoutAndItsLimits(t *testing.T) {
 	after := append([]byte{0, 0, 0, 0, 0, 0, 1, 2}, bytes.Repeat([]byte{7}, 32)...)
 	head, all, err := readPlaintext(plaintextOf(frames([]byte("head"), after, nil, []byte("leaf"))))

@@ -91,7 +91,7 @@ func (f *Folder) verifyAccess(listed listedAccess) *Access {
 		a.describeReport(r)
 	}
 
-	checked := eventcheck.Access{Grant: a.Grant, Own: own, LacksCauses: f.manifest.Format < thirdFormat}
+	checked := eventcheck.Access{Grant: a.Grant, Own: own, LacksCauses: f.manifest.Format < causesFormat}
 	for _, index := range listed.Causes {
 		checked.Causes = append(checked.Causes, f.events[index])
 	}

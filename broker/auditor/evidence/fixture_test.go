@@ -198,7 +198,7 @@ func (s *story) signAgain(files fstest.MapFS, person statement.Person, policy st
 	}
 	proof := must(s.signer(person)(func(head statement.Head) ([]byte, error) {
 		head.Policy = policy
-		return json.Marshal(manifest{Head: head, Format: secondFormat, Sums: statement.HashOf(list.encode()), Bytes: 1 << 20})
+		return json.Marshal(manifest{Head: head, Format: causesFormat - 1, Sums: statement.HashOf(list.encode()), Bytes: 1 << 20})
 	}))
 	maps.Copy(files, fstest.MapFS{fileSums: {Data: list.encode()}, fileManifest: {Data: proof.Payload},
 		fileSignature: {Data: armour(proof.Signatures[0])}})

@@ -19,18 +19,12 @@ import (
 // Kind is the signature kind of a manifest, so that its signature is not valid for any other kind of message.
 const Kind statement.Kind = "evidence"
 
-// The versions of the folder format. A folder gets the lowest version that can hold its content, so that older releases
-// can read it if possible.
-//
-// Content that an older release cannot parse must raise the version, so that the release tells the user to upgrade.
-// Otherwise release 0.3.0 would report the folder as damaged.
+// The versions of the folder format. Content that an older release cannot parse must raise currentFormat, so that the
+// release tells the user to upgrade instead of reporting the folder as damaged.
 const (
-	firstFormat  = 1
-	secondFormat = 2
-	thirdFormat  = 3 // introduced in release 0.5.0
-
-	firstFormatPolicy  = 5 // the newest policy version that 0.3.0 reads
-	secondFormatPolicy = 6 // the newest policy version that 0.4.0 reads
+	firstFormat   = 1
+	causesFormat  = 3 // the first that stores the cause of each revocation
+	currentFormat = 3
 )
 
 // Limits of a folder.

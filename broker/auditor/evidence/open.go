@@ -104,7 +104,7 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 
 	if f.signers, err = statement.OpenPayload(Kind, statement.Proof{Payload: payload, Signatures: [][]byte{signature}}); err != nil {
 		f.files.fault(fileManifest, "it or %s was altered: %v", fileSignature, err)
-	} else if json.Unmarshal(payload, &version) == nil && version.Format > thirdFormat {
+	} else if json.Unmarshal(payload, &version) == nil && version.Format > currentFormat {
 		f.errNewer = fmt.Errorf("it has format %d", version.Format)
 		return false
 	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format < firstFormat || f.manifest.Kind != Kind {

@@ -27,7 +27,7 @@ func TestOnlyAFolderOfAnEarlierFormatMayLackTheCauseOfARevocation(t *testing.T) 
 	s := newStory(t)
 	s.Events[atReturn] = &event.GrantRevoked{Header: s.Events[atReturn].Head(), Grant: s.grant.ID, Person: "dave",
 		Why: broker.Reason{Text: "blocked"}}
-	if dir, v := s.write(); v.Sound || formatOf(dir) != thirdFormat {
+	if dir, v := s.write(); v.Sound || formatOf(dir) != currentFormat {
 		t.Errorf("a new folder has format %d:\n%s", formatOf(dir), textOf(v))
 	}
 	files := s.folder()

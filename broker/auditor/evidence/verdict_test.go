@@ -130,47 +130,13 @@ func TestAGrantByLabelIsVerifiedOnlyInAFolderThatHasAllItsHosts(t *testing.T) {
 	s.report(statement.Report{What: statement.GrantEnded, Grant: string(s.grant.ID), Service: "pim-hostd"})
 	s.others = []AuditLog{s.auditLog("b2", s.secondLog)}
 
-	dir, v := s.write() // as 0.3.0 does
-	if r := v.Verdict.Reasons; !v.Sound || len(r) != 1 || r[0].Code != hostverify.HostsUnknown || formatOf(dir) != 1 {
-		t.Errorf("with the hosts that reported, format %d: %+v", formatOf(dir), v.Verdict)
+	_, v := s.write()
+	if r := v.Verdict.Reasons; !v.Sound || len(r) != 1 || r[0].Code != hostverify.HostsUnknown {
+		t.Errorf("with the hosts that reported: %+v", v.Verdict)
 	}
 	s.hasAllHosts = true
-	if dir, v := s.write(); v.Verdict.State != verdict.Verified || formatOf(dir) != 2 {
-		t.Errorf("with all hosts, format %d: %+v", formatOf(dir), v.Verdict)
-	}
-}
-
-// Release 0.3.0 tells its user to upgrade for a later format, and calls anything else that it cannot read damaged.
-func TestOnlyAFolderThatEarlierReleasesCannotReadHasTheLaterFormat(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(*story)
-		want   int
-	}{
-		"plain": {func(s *story) { s.hasAllHosts = true }, 1},
-		"something is missing": {func(s *story) {
-			s.missing = []verdict.Reason{{State: verdict.Incomplete, Code: hostverify.ReportsMissing, Text: "db2 is silent"}}
-		}, 2},
-		"a host was dropped": {func(s *story) {
-			s.Add(&event.HostDropped{Pool: "app", PoolHost: event.PoolHost{Host: "app-1", Identity: must(statement.KeyOf(s.secondLog.PublicKey()))}})
-		}, 2},
-		"a report has the fields of rules 7": {func(s *story) {
-			s.report(statement.Report{What: statement.GrantEnded, Grant: string(s.grant.ID), Service: "pim-hostd", Order: statement.CaughtUp})
-		}, 2},
-		"another grant allowed a sudo run in its session": {func(s *story) {
-			run := statement.Report{What: statement.SessionOpened, Grant: string(s.grant.ID), Session: "s-9", Service: "sudo", Account: "root"}
-			s.report(run)
-			run.What = statement.CommandRan
-			run.Grant = "g-" + strings.Repeat("a", 26)
-			run.Command = "/bin/bash"
-			s.report(run)
-		}, 2},
-		"the policy has version 6": {func(s *story) { s.revise(func(doc *policy.Document) { doc.V = 6 }) }, 2},
-	} {
-		s := newStory(t)
-		c.change(s)
-		if dir, _ := s.write(); formatOf(dir) != c.want {
-			t.Errorf("%s: format %d, want %d", name, formatOf(dir), c.want)
-		}
+	if _, v := s.write(); v.Verdict.State != verdict.Verified {
+		t.Errorf("with all hosts: %+v", v.Verdict)
 	}
 }
 

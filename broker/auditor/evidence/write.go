@@ -20,7 +20,6 @@ import (
 
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditor/accesscheck"
-	"pim-ssh/broker/auditor/eventcheck"
 	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
@@ -28,7 +27,6 @@ import (
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
-	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 )
 
@@ -73,7 +71,6 @@ type Writer struct {
 	largest   int64
 	newest    uint64 // the highest index of an event
 	files     int    // how many recording files have been written
-	format    int    // the lowest format version that can hold what was written
 	err       error  // the first error; nothing is written after it
 }
 
@@ -88,13 +85,9 @@ func Create(dir string, c Config) (*Writer, error) {
 		return nil, fmt.Errorf("cannot create a temporary folder next to %s: %w", dir, err)
 	}
 
-	w := &Writer{config: c, dir: dir, temp: temp, format: firstFormat, sums: sums{}, removals: map[statement.Hash]int{},
+	w := &Writer{config: c, dir: dir, temp: temp, sums: sums{}, removals: map[statement.Hash]int{},
 		hashes:   logtree.ProvenHashes(c.Record.Signed.LogHead, tiles.Cached(c.Record.Source, 1024)),
 		contents: contents{Question: c.Question, Copied: c.Now, AllReports: c.AllReports, Disputed: c.Disputed}}
-	w.needLaterFormat(c.Chain.Current().V > firstFormatPolicy)
-	if c.Chain.Current().V > secondFormatPolicy {
-		w.format = thirdFormat
-	}
 
 	for _, name := range directories {
 		w.fail(os.Mkdir(filepath.Join(temp, name), 0o700))
@@ -136,23 +129,15 @@ func (w *Writer) Add(g Gathered) (ofStores []accesscheck.Remark, err error) {
 	access := accesscheck.Open(g.Input)
 	listed := listedAccess{ID: g.Input.ID}
 	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && access.Grant.HasOpenHosts()
-	w.needLaterFormat(listed.AllHosts)
 
 	if g.Input.Adopted != nil && len(access.Recordings) > 0 {
 		w.contents.Adopted = g.Input.Adopted
-		w.needLaterFormat(true)
 	}
 	listed.LoggedUnder = neededRevisions(g.Input, access)
-	if len(listed.LoggedUnder) > 0 {
-		w.format = thirdFormat
-	}
 
 	hosts := map[statement.HostName]bool{}
 	for _, e := range w.needed(g, access) {
 		w.putEvent(e)
-		// This grant may need a host report that names a different grant. Release 0.3.0 would reject that, so use a
-		// later format.
-		w.needLaterFormat(access.Needs(e))
 		listed.Events = append(listed.Events, e.Head().Index)
 		switch e := e.(type) {
 		case *event.HostEnrolled:
@@ -253,36 +238,6 @@ func (w *Writer) putEvent(e event.Event) {
 	w.loose.add(e)
 
 	w.newest = max(w.newest, index)
-	w.needLaterFormat(isOfLaterFormat(e))
-	if needsThirdFormat(e) {
-		w.format = thirdFormat
-	}
-}
-
-func (w *Writer) needLaterFormat(isNeeded bool) {
-	if isNeeded {
-		w.format = max(w.format, secondFormat)
-	}
-}
-
-// needsThirdFormat reports whether release 0.4.0 cannot verify a folder with this event.
-func needsThirdFormat(e event.Event) bool {
-	if enrolled, is := e.(*event.HostEnrolled); is {
-		return len(summary.TokenIn(enrolled.Proof).Batch) > 0
-	}
-	return eventcheck.NeedsCause(e) || event.ChecksOf(e).Tally != nil
-}
-
-// isOfLaterFormat reports whether release 0.3.0 refuses a folder with this event.
-func isOfLaterFormat(e event.Event) bool {
-	switch e := e.(type) {
-	case *event.HostDropped:
-		return true
-	case *event.HostReported:
-		var r statement.Report
-		return json.Unmarshal(e.Proof.Payload, &r) == nil && r.HasFields()
-	}
-	return false
 }
 
 func (w *Writer) putRemoval(p statement.Proof) int {
@@ -330,7 +285,6 @@ func (w *Writer) putRecording(a *accesscheck.Access, rec *accesscheck.Recording,
 // incomplete.
 func (w *Writer) AddMissing(reasons ...verdict.Reason) {
 	w.contents.Missing = append(w.contents.Missing, reasons...)
-	w.needLaterFormat(len(reasons) > 0)
 }
 
 // Finish completes the folder and returns its verdict. It adds the main broker's checkpoint, and each checkpoint from
@@ -394,7 +348,7 @@ func (w *Writer) putManifest(sign Signer) {
 		head.Policy = w.config.Chain.Ref()
 		w.loose.close(head)
 		list = w.sums.encode()
-		return json.Marshal(manifest{Head: head, Format: w.format, Sums: statement.HashOf(list), Bytes: w.largest})
+		return json.Marshal(manifest{Head: head, Format: currentFormat, Sums: statement.HashOf(list), Bytes: w.largest})
 	})
 	w.fail(err)
 	if err == nil {

@@ -6,13 +6,8 @@ type Code string
 
 // codes defines every refusal code. The refusals that hosts make on their own are in package agent.
 //
-// Texts and hints are only displayed, so you may reword them. In two cases you must first save the old wording.
-//
-// If the code exists in rules version 4, copy the old wording to fsm/rules4.go. That version writes the wording itself
-// into the audit log.
-//
-// If `pim-ssh policy test` can produce the code, copy the old wording to policy/simulate/formertexts.go. Users'
-// scenario files match it with the "because" key.
+// Texts and hints are only displayed, so you may reword them. If the code exists in rules version 4, first copy the old
+// wording to fsm/rules4.go, because that version writes the wording itself into the audit log.
 var codes = map[Code]struct {
 	since int    // the rules version that introduced the code
 	args  string // the argument names, in the order that the audit log stores them

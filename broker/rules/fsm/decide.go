@@ -121,6 +121,30 @@ func (t *transition) addEvent(e event.Event) {
 	t.events = append(t.events, e)
 }
 
+// missingRules returns the rules version that a message needs, or 0 if the version in force is enough.
+func (t *transition) missingRules(body statement.Body) int {
+	request, _ := body.(statement.Request)
+	attestation, _ := body.(statement.Attestation)
+	acknowledgement, _ := body.(statement.Acknowledgement)
+	switch {
+	case t.rules < feature.CommandGrants && request.IsCommand():
+		return feature.CommandGrants
+	case t.rules < feature.SSOReviews && attestation.NamesSSOUser():
+		return feature.SSOReviews
+	case t.rules < feature.OwnReviews && acknowledgement.Own:
+		return feature.OwnReviews
+	case t.rules < feature.StatementsOf050 && needsRules8(body):
+		return feature.StatementsOf050
+	case t.rules < feature.StatementsOf040 && needsRules7(body):
+		return feature.StatementsOf040
+	case t.rules < feature.StatementsOf030 && needsRules6(body):
+		return feature.StatementsOf030
+	case t.rules < feature.StatementsOf020 && isTooNewForRelease010(body):
+		return feature.StatementsOf020
+	}
+	return 0
+}
+
 // decideStatement handles a message that a user or host signed. It authenticates the message, and then accepts or
 // refuses it.
 func (t *transition) decideStatement(c Command) (Outcome, error) {
@@ -132,22 +156,8 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "command-mismatched", c.Kind, o.Body.Header().Kind)
 	}
 
-	if t.rules < feature.StatementsOf020 && isTooNewForRelease010(o.Body) {
-		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.StatementsOf020)
-	}
-	if (t.rules < feature.StatementsOf030 && needsRules6(o.Body)) ||
-		(t.rules < feature.StatementsOf040 && needsRules7(o.Body)) ||
-		(t.rules < feature.StatementsOf050 && needsRules8(o.Body)) {
-		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
-	}
-	if r, is := o.Body.(statement.Request); is && r.IsCommand() && t.rules < feature.CommandGrants {
-		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.CommandGrants)
-	}
-	if a, is := o.Body.(statement.Attestation); is && a.NamesSSOUser() && t.rules < feature.SSOReviews {
-		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.SSOReviews)
-	}
-	if a, is := o.Body.(statement.Acknowledgement); is && a.Own && t.rules < feature.OwnReviews {
-		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
+	if needed := t.missingRules(o.Body); needed != 0 {
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", needed)
 	}
 
 	if out, err, seen := t.state.outcomeBefore(o); seen {

@@ -18,7 +18,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	hash := p.Hash()
 	// The cluster may include brokers of an older release, which cannot read a newer policy format.
 	if v := policy.VersionOf(p.Payload); v >= 5 && v <= policy.Version && t.rules < policy.RulesFor(v) {
-		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", policy.RulesFor(v))
 	}
 
 	next, err := extendChain(t.chain, p, policy.Chain.Advance)

@@ -77,7 +77,7 @@ func (s *State) keysFrom(source policy.KeySource) providerKeys {
 // hosts could no longer verify the request.
 func (t *transition) setProviderKeys(set *policy.KeySet) error {
 	if t.rules < feature.ProviderKeys {
-		return broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
+		return broker.Refuse(broker.Invalid, "rules-too-old", feature.ProviderKeys)
 	}
 	if set == nil || !KeySources(t.chain.Current())[set.From] || !areValidKeys(set.Keys) ||
 		slices.Equal(set.Keys, t.state.keysFrom(set.From).Listed.Keys) {

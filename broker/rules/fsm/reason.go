@@ -12,11 +12,8 @@ func (t *transition) reasonFor(err error) broker.Reason {
 	if t.rules >= feature.ReasonCodes {
 		return codesOnly(why)
 	}
-	return broker.Reason{Text: Rules4Text(why)}
+	return broker.Reason{Text: why.WordedBy(4, rules4Wordings).Text}
 }
-
-// Rules4Text returns a reason's text exactly as rules version 4 logs it.
-func Rules4Text(why broker.Reason) string { return why.WordedBy(4, rules4Wordings).Text }
 
 // hintFor returns the hint to log with an error's reason. Hints are logged only under rules version 4.
 func (t *transition) hintFor(err error) *string {

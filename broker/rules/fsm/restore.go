@@ -49,7 +49,7 @@ func (t *transition) beginEpoch(c Command) (Outcome, error) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "statement-unsound", err)
 	}
 	if t.rules < feature.StatementsOf040 && needsRules7(o.Body) {
-		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.StatementsOf040)
 	}
 	if out, err, seen := t.state.outcomeBefore(o); seen {
 		return out, err

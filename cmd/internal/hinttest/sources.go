@@ -20,8 +20,8 @@ import (
 var folders = []string{"broker", "cluster", "cmd", "pam", "packaging/monitoring", "packaging/examples"}
 
 // frozen lists files that are not searched for suggested commands, because we can no longer change their messages.
-// Either released brokers write those exact messages to the audit log, or users' policy tests expect them.
-var frozen = []string{"broker/rules/fsm/rules4.go", "cmd/pim-ssh/simulate/formertexts.go"}
+// Released brokers write those exact messages to the audit log.
+var frozen = []string{"broker/rules/fsm/rules4.go"}
 
 // notHints lists, by file, strings that look like suggested commands but are not, and so are not checked.
 var notHints = map[string][]string{

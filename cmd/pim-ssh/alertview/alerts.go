@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/statement"
@@ -41,14 +40,6 @@ func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, w
 				return nil, err
 			}
 			_, err = c.Submit(ctx, statement.Acknowledgement{Head: head, Alerts: some, Own: own, Reason: why})
-			// Before rules version 9, brokers do not let users acknowledge alerts about themselves.
-			if own && broker.KindOf(err) == broker.Invalid {
-				err = cli.Denied("pim-ssh cluster rules", "%s, which needs rules version 9: %v", CannotAcknowledgeText(some), err)
-				if len(done) > 0 {
-					c.Term.Warn("not acknowledged: %s", err)
-					return done, nil
-				}
-			}
 			if err != nil {
 				return nil, err
 			}

@@ -64,7 +64,7 @@ func (typed Change) ApplyToSubjects(ctx context.Context, c *cli.Connection) erro
 	}
 
 	if typed.Lift {
-		warnOfRevivedSessions(ctx, c, of, found)
+		warnOfRevivedSessions(c, of, found)
 		return nil
 	}
 	return checkIsUsersSubject(ctx, c, of, typed.Subject)

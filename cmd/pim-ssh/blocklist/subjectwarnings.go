@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -51,12 +50,8 @@ func otherIdentity(ctx context.Context, c *cli.Connection, of statement.Person, 
 	return "", ""
 }
 
-// warnOfRevivedSessions warns if unblocking a user could make a stolen SSO session or browser login work again.
-func warnOfRevivedSessions(ctx context.Context, c *cli.Connection, of statement.Person, unblocked []api.SeenSubject) {
-	if cluster, err := cli.Read(ctx, c, (*api.Client).Cluster); err == nil && cluster.Rules < feature.UnblockEndsSSO {
-		c.Term.Warn("the earlier SSO sessions of %s work again, because the upgrade to 0.4.0 is not finished; if one "+
-			"was stolen, block the user again until it expires or an operator has run: pim-ssh cluster rules 7", of)
-	}
+// warnOfRevivedSessions warns if unblocking a user could make a stolen browser login work again.
+func warnOfRevivedSessions(c *cli.Connection, of statement.Person, unblocked []api.SeenSubject) {
 	_, isMachine := c.Policy().Machines[of]
 	for _, one := range unblocked {
 		if !isMachine && c.Policy().Issuers[one.Issuer].SinceIssued {

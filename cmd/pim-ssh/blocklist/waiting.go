@@ -2,10 +2,8 @@ package blocklist
 
 import (
 	"context"
-	"errors"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -27,7 +25,7 @@ func CurrentAndPendingRevisions(ctx context.Context, c *cli.Connection) []*polic
 		return docs
 	}
 	proposal, err := c.Proposal(ctx)
-	if err != nil && !errors.Is(err, client.ErrNoProposals) {
+	if err != nil {
 		c.Term.Warn("cannot check whether a proposed revision gives the user a new key: %s", cli.Cause(err))
 	}
 	if proposal != nil {
@@ -43,9 +41,9 @@ func isWaiting(c *cli.Connection, key statement.Key) bool {
 	return revision == 0
 }
 
-// submitWithWaiting submits a block that may include keys that only a pending policy revision lists. Brokers may refuse
-// such a block. In that case, submitWithWaiting blocks the user's other keys, and returns an error that says that the
-// pending keys are not blocked.
+// submitWithWaiting submits a block that may include keys that only a pending policy revision lists. Before rules
+// version 8, brokers refuse all of such a block. In that case, submitWithWaiting blocks the user's other keys, and returns
+// an error that says that the pending keys are not blocked.
 func submitWithWaiting(c *cli.Connection, body statement.Block, submit func(statement.Block) error) error {
 	listed := lists.Drop(body.Keys, func(key statement.Key) bool { return isWaiting(c, key) })
 	err := submit(body)
@@ -58,6 +56,6 @@ func submitWithWaiting(c *cli.Connection, body statement.Block, submit func(stat
 			return err
 		}
 	}
-	return broker.Refusef(broker.KindOf(err), "block the user again; this needs rules version 8: pim-ssh cluster status",
+	return broker.Refusef(broker.KindOf(err), "block the user again, after an operator has run: pim-ssh cluster rules 8",
 		"a waiting revision gives %s another key, which is not blocked: %v", body.Of, err)
 }

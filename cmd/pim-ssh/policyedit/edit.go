@@ -3,7 +3,6 @@ package policyedit
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"slices"
 
@@ -147,7 +146,7 @@ func planEdit(ctx context.Context, c *cli.Connection, flags cli.EditFlags, chang
 		return p, err
 	}
 	waiting, err := c.Proposal(ctx)
-	if err != nil && !errors.Is(err, client.ErrNoProposals) {
+	if err != nil {
 		return p, err
 	}
 

@@ -54,7 +54,11 @@ func publishAndBlock(ctx context.Context, c *cli.Connection, proofs []statement.
 	spared, err = blocklist.BlockLeavers(ctx, c, spared, BlockReason(flags))
 	blocklist.WarnOfSpared(c, spared)
 	if err = errors.Join(notBlocked, err); err != nil {
-		err = cli.Denied("a steward runs: pim-ssh user remove NAME", "revision %d is published, but %v", newest.Revision, err)
+		hint := "a steward runs: pim-ssh user remove NAME"
+		if refused, is := errors.AsType[*broker.Error](err); is && refused.Kind == broker.Invalid && refused.Hint != "" {
+			hint = refused.Hint + "; then " + hint // for example, the rules version must be raised first
+		}
+		err = cli.Denied(hint, "revision %d is published, but %v", newest.Revision, err)
 	}
 	return newest, filed, err
 }

@@ -3,21 +3,19 @@ package policyedit
 import (
 	"cmp"
 	"context"
-	"errors"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
-
-// signAFile is the hint to show when the brokers do not support proposed revisions.
-const signAFile = "sign a file instead: pim-ssh policy sign policy.yaml, and pass the result to the next steward"
 
 // ProposeFile implements pim-ssh policy propose. It signs exactly what a policy.yaml says, or publishes a signed policy
 // file.
@@ -139,14 +137,16 @@ func Submit(ctx context.Context, c *cli.Connection, base policy.Chain, file poli
 	}
 
 	switch waiting, err := c.Proposal(ctx); {
-	case errors.Is(err, client.ErrNoProposals):
-		if need.Threshold > 1 || need.Needed > 0 {
-			return Revision{}, cli.Invalid(signAFile, "revision %d requires more signatures than yours, and %v", r.doc.Revision, err)
-		}
 	case err != nil:
 		return Revision{}, err
 	case waiting != nil:
 		return Revision{}, anotherIsWaiting(c, waiting)
+	}
+	// Refuse before signing, because a steward who has signed a revision must not sign another with its number.
+	if need.Threshold > 1 || need.Needed > 0 {
+		if shown, err := cli.Read(ctx, c, (*api.Client).Proposals); err == nil && shown.Rules < feature.Proposals {
+			return Revision{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.Proposals)
+		}
 	}
 
 	err = signAndSend(ctx, c, &r, flags)

@@ -105,7 +105,7 @@ func brokerObstacles(cluster api.Cluster, rules int) []obstacle {
 	}
 	if cluster.Rules < rules {
 		found = append(found, obstacle{"the cluster still runs in the mode of an older release",
-			fmt.Sprintf("ask an operator to finish the upgrade with: pim-ssh cluster rules %d", cluster.Rules+1)})
+			fmt.Sprintf("ask an operator to finish the upgrade with: pim-ssh cluster rules %d", rules)})
 	}
 	return found
 }

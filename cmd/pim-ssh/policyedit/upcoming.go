@@ -2,7 +2,6 @@ package policyedit
 
 import (
 	"context"
-	"errors"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/text"
@@ -50,9 +49,6 @@ func ReadUpcoming(ctx context.Context, c *cli.Connection) (all []Upcoming, _ err
 	p, err := c.Proposal(ctx)
 	if p != nil {
 		add(Upcoming{Proposal: p, Facts: signerFields(p.Signed.Stewards, p.Signed.Custodians)}, p.Next, p.Proof)
-	}
-	if errors.Is(err, client.ErrNoProposals) {
-		return all, nil
 	}
 	return all, err
 }

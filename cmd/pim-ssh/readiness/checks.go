@@ -313,7 +313,7 @@ func checkRules(ctx context.Context, c *cli.Connection) Result {
 	}
 	if shown.Rules < event.Rules {
 		return missing("the brokers decide by version %d, which lacks the safeguards of version %d", shown.Rules, event.Rules).
-			runAt("once every broker, operator, auditor and the backup job has this release", fmt.Sprint("pim-ssh cluster rules ", shown.Rules+1))
+			runAt("once every broker, operator, auditor and the backup job has this release", fmt.Sprint("pim-ssh cluster rules ", event.Rules))
 	}
 	return present("the brokers decide by version %d", shown.Rules)
 }

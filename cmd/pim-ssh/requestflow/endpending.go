@@ -94,6 +94,6 @@ func explainFailedDenial(c *cli.Connection, r client.Request, refusal error) err
 	if !needsRules8 || broker.KindOf(refusal) == broker.Unavailable {
 		return refusal
 	}
-	return broker.Refusef(broker.KindOf(refusal), "ask another approver to deny it; your denial needs rules version 8: pim-ssh cluster status",
+	return broker.Refusef(broker.KindOf(refusal), "ask another approver to deny it, or an operator to run: pim-ssh cluster rules 8",
 		"%s can still be approved until %s: %v", cli.ShortID(r.ID()), c.Instant(r.Expires), refusal)
 }

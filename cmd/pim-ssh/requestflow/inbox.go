@@ -2,7 +2,6 @@ package requestflow
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -387,9 +386,6 @@ type proposalJSON struct {
 // signed yet.
 func proposalItems(ctx context.Context, c *cli.Connection) ([]InboxItem, error) {
 	p, err := c.Proposal(ctx)
-	if errors.Is(err, client.ErrNoProposals) {
-		return nil, nil
-	}
 	if p == nil || slices.Contains(p.Signed.Stewards, c.Person()) {
 		return nil, err
 	}

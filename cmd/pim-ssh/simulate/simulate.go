@@ -36,12 +36,10 @@ func (p *Result) refusal(err error) string {
 	return err.Error()
 }
 
-// hasBecause reports whether the scenario's "because" field is a refusal code or part of the explanation. The wording
-// of earlier releases also matches, because users' scenario files quote it.
+// hasBecause reports whether the scenario's "because" field is a refusal code or part of the explanation.
 func (p Result) hasBecause() bool {
 	return strings.Contains(p.Explanation, p.Because) || slices.ContainsFunc(p.refusals, func(why broker.Reason) bool {
-		return p.Because == string(why.Code) || strings.Contains(fsm.Rules4Text(why), p.Because) ||
-			strings.Contains(formerText(why), p.Because)
+		return p.Because == string(why.Code)
 	})
 }
 

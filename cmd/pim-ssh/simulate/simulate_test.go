@@ -168,7 +168,7 @@ func TestThreatSimulationDoesNotChangeThePolicy(t *testing.T) {
 	}
 }
 
-func TestBecauseMatchesCodesAndReleasedTexts(t *testing.T) {
+func TestBecauseMatchesTheCodeOrPartOfTheText(t *testing.T) {
 	const own, night = "approved_by: [alice], then: pending", "at: 2026-12-01T22:00:00Z, then: refused"
 	for _, c := range []struct {
 		scenario, because string
@@ -178,7 +178,7 @@ func TestBecauseMatchesCodesAndReleasedTexts(t *testing.T) {
 		{own, "you cannot approve or deny your own request", true},
 		{own, "decision-not-approver", false},
 		{own, "decision", false},
-		{night, "is only available at its hours", true},
+		{night, "only available during its configured hours", true},
 	} {
 		p := play(t, example(t), "at: 2026-12-01T11:00:00Z\nhosts: {db1: {tier: db}}\nscenarios:\n"+
 			"  - {name: x, person: alice, asks: db-admin, hosts: [db1], "+c.scenario+", because: "+c.because+"}\n")[0]

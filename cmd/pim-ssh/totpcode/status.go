@@ -41,8 +41,8 @@ func UnreadableHint(c *cli.Connection, factor *StatusJSON) string {
 		return "every broker's key has changed since you enrolled; ask an operator to restore an old key on one " +
 			"broker (see CHANGING BROKERS in pim-brokerd(8)), or to run: " + reset
 	}
-	return "wait a minute for the brokers to share your secret; if this persists, ask an operator to check that all " +
-		"brokers are running and that pim-ssh cluster rules shows 6 or later, or to run: " + reset
+	return "wait a minute for the brokers to share your secret; if this persists, ask an operator to check the " +
+		"brokers with pim-ssh cluster status, or to run: " + reset
 }
 
 // StatusCell says whether a user has enrolled an authenticator app, and whether their codes work.

@@ -77,11 +77,5 @@ func Debian() Platform {
 	}
 }
 
-// AptHook is the content of AptHookFile. It makes apt refuse to downgrade pim-ssh to a release that cannot read this
-// host's policy.
-const (
-	AptHookFile = "/etc/apt/apt.conf.d/50pim-ssh"
-	AptHook     = `# Written by pim-hostd enforce.
-DPkg::Pre-Install-Pkgs { "if [ -x /usr/share/pim-ssh/check-downgrade ]; then /usr/share/pim-ssh/check-downgrade --apt; fi"; };
-`
-)
+// AptHookFile exists only on hosts that enforced with a release from 0.5.0 to 0.7.0. It runs check-downgrade --apt.
+const AptHookFile = "/etc/apt/apt.conf.d/50pim-ssh"

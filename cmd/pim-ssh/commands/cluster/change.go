@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +13,6 @@ import (
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/invite"
-	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -26,7 +24,6 @@ type changeFlags struct {
 	name     string
 	disk     string
 	watching bool
-	rules    string
 	why      string
 	yes      bool
 	edit     cli.EditFlags
@@ -85,30 +82,10 @@ pim-brokerd quarantine on the old one), and then run pim-ssh cluster add CODE.`,
 		Example:           `  pim-ssh cluster remove b3 --why "the disk failed"`,
 		Args:              cli.OneArg("NAME", "pim-ssh cluster remove b3"),
 		ValidArgsFunction: completeBrokers(env),
-		RunE:              flags.run(env, &flags.name),
-	}
-	flags.register(cmd, true)
-	return cmd
-}
-
-func rulesCommand(env *cli.Env) *cobra.Command {
-	flags := changeFlags{change: statement.SetRulesVersion}
-	cmd := &cobra.Command{
-		Use:   "rules [N]",
-		Short: "show the cluster's rules version, or raise it after an upgrade",
-		Long: `The rules version selects the logic that all brokers use to decide requests, so that brokers of
-different releases agree during an upgrade. Without N, show the current version and whether the
-brokers support a newer one.
-
-With N, switch all brokers to version N. Upgrade every broker first: this cannot be undone, and a
-pim-brokerd that does not support N stops. You must be an operator.`,
-		Example: `  # Show the current version
-  pim-ssh cluster rules
-
-  # Raise it after upgrading every broker
-  pim-ssh cluster rules 7`,
-		Args: cli.AtMostOneArg("N", "pim-ssh cluster rules 5"),
-		RunE: flags.run(env, &flags.rules),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			flags.name = args[0]
+			return change(cmd.Context(), env, flags)
+		},
 	}
 	flags.register(cmd, true)
 	return cmd
@@ -118,16 +95,6 @@ func (flags *changeFlags) register(cmd *cobra.Command, asks bool) {
 	cmd.Flags().StringVar(&flags.why, "why", "", "the reason, as `TEXT` that is kept in the audit log")
 	if asks {
 		cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "do not ask for confirmation")
-	}
-}
-
-func (flags *changeFlags) run(env *cli.Env, argument *string) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return showRules(cmd.Context(), env)
-		}
-		*argument = args[0]
-		return change(cmd.Context(), env, *flags)
 	}
 }
 
@@ -150,13 +117,6 @@ func completeBrokers(env *cli.Env) cobra.CompletionFunc {
 func (flags changeFlags) body() (statement.Cluster, error) {
 	body := statement.Cluster{Action: flags.change, Watching: flags.watching, Reason: flags.why}
 	var err error
-	if flags.change == statement.SetRulesVersion {
-		if body.Rules, err = strconv.Atoi(flags.rules); err != nil || body.Rules < 2 {
-			return body, cli.Usage("pim-ssh cluster rules", "invalid rules version %.20q: expected a number of at least 2", flags.rules)
-		}
-		return body, nil
-	}
-
 	if body.Broker, err = statement.ParseBrokerName(flags.name); err != nil {
 		return body, cli.Usage("pim-ssh cluster status", "%v", err)
 	}
@@ -174,7 +134,7 @@ type changeJSON struct {
 	Broker statement.BrokerName    `json:"broker,omitzero"`
 	Disk   statement.Disk          `json:"disk,omitzero"`
 	Rules  int                     `json:"rules,omitzero"`
-	Index  uint64                  `json:"index"`
+	Index  uint64                  `json:"index,omitzero"` // omitted if this command changed nothing
 }
 
 func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
@@ -196,8 +156,10 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 			return err
 		}
 	}
-	if err := confirmChange(ctx, c, body, flags.yes || body.Action == statement.AddBroker); err != nil {
-		return err
+	if body.Action == statement.RemoveBroker && !flags.yes {
+		if err := confirmRemoval(ctx, c, body); err != nil {
+			return err
+		}
 	}
 
 	answer, err := submitChange(ctx, c, body)
@@ -313,86 +275,25 @@ func warnOfStrandedHosts(ctx context.Context, c *cli.Connection, brokers *api.Cl
 	}
 }
 
-// confirmChange asks for confirmation unless yes is set, because removing a broker and raising the rules version cannot
-// be undone.
-func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluster, yes bool) error {
-	if yes {
-		return nil
-	}
-
-	card := term.Card{Title: "remove " + string(body.Broker), Fields: []term.Field{
+func confirmRemoval(ctx context.Context, c *cli.Connection, body statement.Cluster) error {
+	return c.Confirm(ctx, term.Card{Title: "remove " + string(body.Broker), Fields: []term.Field{
 		term.NewField("disk", cmp.Or(string(body.Disk), "the disk it was bootstrapped with")),
-		term.NewField("then", "that disk can never rejoin, but the broker can join again with a new disk")}}
-	if body.Action == statement.SetRulesVersion {
-		card = term.Card{Title: fmt.Sprintf("raise the rules version to %d", body.Rules), Fields: []term.Field{
-			{Label: "then", Lines: []string{
-				"all brokers use this version; an older pim-brokerd will stop, and this cannot be undone",
-				"an older pim-ssh can no longer verify or back up the audit log",
-			}}}}
-	}
-	return c.Confirm(ctx, card)
+		term.NewField("then", "that disk can never rejoin, but the broker can join again with a new disk")}})
 }
 
 func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) error {
 	if c.JSON() {
-		return c.Term.JSON(changeJSON{body.Action, body.Broker, body.Disk, body.Rules, answer.Index})
+		return c.Term.JSON(changeJSON{Action: body.Action, Broker: body.Broker, Disk: body.Disk, Index: answer.Index})
 	}
 
-	switch body.Action {
-	case statement.AddBroker:
-		c.Term.Result("%s", body.Broker)
-		if body.Watching {
-			c.Term.Info("added as a non-voting broker; check with: pim-ssh cluster status")
-		} else {
-			c.Term.Info("added; it will start voting once it has copied the audit log; check with: pim-ssh cluster status")
-		}
-	case statement.RemoveBroker:
-		c.Term.Result("%s", body.Broker)
+	c.Term.Result("%s", body.Broker)
+	switch {
+	case body.Action == statement.RemoveBroker:
 		c.Term.Info("removed; its disk can never rejoin. To add it again, "+howToAdd, body.Broker)
+	case body.Watching:
+		c.Term.Info("added as a non-voting broker; check with: pim-ssh cluster status")
 	default:
-		c.Term.Result("%d", body.Rules)
-		c.Term.Info("all brokers now use rules version %d", body.Rules)
-		c.Term.Info("upgrade pim-ssh for auditors and the backup job: an older one cannot back up this audit log, " +
-			"and may wrongly report it as FAILED")
-	}
-	return nil
-}
-
-// showRules prints the current rules version, and which versions the brokers support.
-func showRules(ctx context.Context, env *cli.Env) error {
-	shown, err := readCluster(ctx, env)
-	if err != nil {
-		return err
-	}
-	newest := event.Rules
-	for _, b := range shown.Brokers {
-		if b.IsMember() {
-			newest = min(newest, b.Rules)
-		}
-	}
-
-	if env.JSON() {
-		known := map[statement.BrokerName]int{}
-		for _, b := range shown.Brokers {
-			known[b.Name] = b.Rules
-		}
-		return env.Term.JSON(map[string]any{"rules": shown.Rules, "known": known})
-	}
-
-	env.Term.Result("%d", shown.Rules)
-	for _, b := range shown.Brokers {
-		switch {
-		case b.Reachable && b.Rules < event.Rules:
-			env.Term.Info("%s supports only rules version %d and below; upgrade it before you raise the version", b.Name, b.Rules)
-		case !b.Reachable && b.IsMember() && shown.Rules < event.Rules:
-			env.Term.Info("%s does not answer, so it may still need an upgrade", b.Name)
-		}
-	}
-	if newest > shown.Rules {
-		env.Term.Info("all brokers support rules version %d", newest)
-		env.Term.Info("first upgrade pim-ssh for auditors, operators and the backup job: an older one could no longer verify " +
-			"or back up the audit log. Hosts and other users need an upgrade only for new features")
-		env.Term.Info("then raise the version: pim-ssh cluster rules %d", shown.Rules+1)
+		c.Term.Info("added; it will start voting once it has copied the audit log; check with: pim-ssh cluster status")
 	}
 	return nil
 }

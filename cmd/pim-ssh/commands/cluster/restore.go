@@ -370,6 +370,11 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 }
 
 func (r *restoration) print(body statement.Restore, lost blocklist.Blocks) error {
+	if rules := r.auditLog.State.Rules(); rules < event.Rules {
+		r.Term.Warn("warning: the brokers will return to rules version %d, which lacks the safeguards of version %d; below "+
+			"version 8, earlier SSO sessions work again, even those of blocked users. As soon as the brokers are up, run: "+
+			"pim-ssh cluster rules %[2]d", rules, event.Rules)
+	}
 	if r.JSON() {
 		return r.Term.JSON(restoreJSON{File: r.flags.file, Epoch: body.Epoch, Events: body.Size, Root: body.Root,
 			Policy:  body.Policy.Revision,
@@ -391,16 +396,9 @@ func (r *restoration) print(body statement.Restore, lost blocklist.Blocks) error
 	r.Term.Info("then, here and on the other operators' computers, run: %s", finishCommand)
 	r.Term.Info("repeat the other changes that were made after %s:", r.Time(r.auditLog.Last))
 	r.Term.Warn("  ask who else was blocked: a computer knows only what was blocked when it last ran pim-ssh block")
-	if len(r.Policy().Issuers) > 0 && r.auditLog.State.Rules() < feature.RestoreEndsSSO {
-		r.Term.Warn("  SSO sessions from before the restore, also of blocked users, work until you run: pim-ssh cluster rules 8")
-	}
-
 	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")
 	r.Term.Info("  a host that is missing from pim-ssh host list enrols again automatically, unless its token has " +
 		"expired; then it needs a new token")
-	if rules := r.auditLog.State.Rules(); rules < event.Rules {
-		r.Term.Info("  the backup uses rules version %d; if you raised the version since then, run: pim-ssh cluster rules", rules)
-	}
 	return nil
 }
 

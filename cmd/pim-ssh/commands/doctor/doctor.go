@@ -3,15 +3,20 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/readiness"
 	"pim-ssh/cmd/pim-ssh/term"
 )
+
+// oldestSupportedRules is the rules version of the previous release, on which a cluster stays while it may be rolled back.
+const oldestSupportedRules = 10
 
 // Command is pim-ssh doctor.
 func Command(env *cli.Env) *cobra.Command {
@@ -20,7 +25,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "list what the deployment lacks",
 		Long: "Lists what is missing, most important first, with the commands that add it. Replace the words\n" +
 			"in capitals. It changes nothing, and exits with 0 even if something is missing. It fails if the\n" +
-			"brokers are unavailable, a clock is wrong, or the policy has expired or forked.\n\n" +
+			"brokers are unavailable, a clock is wrong, the policy has expired or forked, or the cluster's\n" +
+			"rules version is below 10.\n\n" +
 			"To check a host, run `pim-hostd doctor` there.",
 		Example: "  pim-ssh doctor",
 		Args:    cli.NoArgs("pim-ssh doctor"),
@@ -37,8 +43,8 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 }
 
-// checkWorking returns an error if the deployment cannot grant access, or a clock is wrong. err is from reading the
-// cluster, which most users may not see.
+// checkWorking returns an error if the deployment cannot grant access, lacks security fixes, or has a wrong clock. err
+// is from reading the cluster, which most users may not see.
 func checkWorking(c *cli.Connection, shown api.Cluster, err error) error {
 	switch {
 	case err != nil && (broker.KindOf(err) != broker.Denied || api.IsClockError(err)):
@@ -47,6 +53,9 @@ func checkWorking(c *cli.Connection, shown api.Cluster, err error) error {
 		return broker.Refusef(broker.Expired, "as a steward: pim-ssh policy renew", "the policy has expired")
 	case shown.Forked != 0:
 		return broker.Refusef(broker.Conflict, "as a steward: pim-ssh policy renew", "the policy has forked")
+	case err == nil && shown.Rules < oldestSupportedRules:
+		return cli.Invalid(fmt.Sprint("as an operator: pim-ssh cluster rules ", event.Rules),
+			"the brokers use rules version %d, which lacks security fixes", shown.Rules)
 	}
 	return shown.CheckClocks()
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/alert"
@@ -170,7 +169,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 
 		for _, name := range named {
 			if !slices.Contains(people[answer], name) {
-				return notReviewable(c, role, name, all)
+				return notReviewable(c, role, name)
 			}
 		}
 		if answer == alert.Open {
@@ -186,12 +185,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 }
 
 // notReviewable returns the error for trying to keep or remove a user who is not part of the role's review.
-func notReviewable(c *cli.Connection, role statement.RoleName, user statement.Person, shown []alert.Eligibility) error {
-	isShown := slices.ContainsFunc(shown, func(e alert.Eligibility) bool { return e.Person == user })
-	if isShown && c.Policy().Roles[role].Review != nil {
-		return cli.Missing(fmt.Sprint("ask an operator: pim-ssh cluster rules ", feature.SSOReviews),
-			"%s gets %s through an SSO group, and reviewing such a user requires rules version %d", user, role, feature.SSOReviews)
-	}
+func notReviewable(c *cli.Connection, role statement.RoleName, user statement.Person) error {
 	groups := summary.EligibleGroups(c.Policy(), role, user, c.Clock())
 	if len(groups) > 0 && !slices.Contains(c.Policy().EligiblePeople(role, c.Clock()), user) {
 		return cli.Missing("review their membership in the directory",
@@ -204,7 +198,7 @@ func notReviewable(c *cli.Connection, role statement.RoleName, user statement.Pe
 func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
 	people map[alert.Outcome][]statement.Person, why string) error {
 	for _, answer := range []alert.Outcome{alert.Keep, alert.Remove} {
-		for _, some := range batches(people[answer]) {
+		for some := range slices.Chunk(slices.Sorted(slices.Values(people[answer])), statement.MaxListed) {
 			head, err := c.Head(statement.KindAttestation, client.FilingLife)
 			if err != nil {
 				return err
@@ -224,14 +218,6 @@ func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
 		c.Term.Info("no users are waiting for your review")
 	}
 	return nil
-}
-
-// batches divides users among signed messages. SSO users get messages of their own, because a steward whose release is
-// older than 0.7.0 cannot read those, and must still be able to prune the other users.
-func batches(users []statement.Person) [][]statement.Person {
-	listed := slices.DeleteFunc(slices.Sorted(slices.Values(users)), statement.Person.FromDirectory)
-	return slices.AppendSeq(slices.Collect(slices.Chunk(listed, statement.MaxListed)),
-		slices.Chunk(lists.Without(users, listed...), statement.MaxListed))
 }
 
 // explainRemovals says what a removal has done, and what is left to do in the policy and the directory.

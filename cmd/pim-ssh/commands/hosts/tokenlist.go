@@ -16,7 +16,6 @@ import (
 	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
@@ -39,11 +38,6 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	c, life, err := connectAsOperator(ctx, env, flags)
 	if err != nil {
 		return err
-	}
-	if flags.signOnce {
-		if err := checkBatchRules(ctx, c); err != nil {
-			return err
-		}
 	}
 
 	var names []statement.HostName
@@ -132,16 +126,6 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	env.Term.Info("created %s, valid for %s; hosts skipped because they are enrolled or have a token: %d",
 		text.Count(len(needed), "new token"), life.Text(), len(bodies)-len(needed))
 	return nil
-}
-
-// checkBatchRules returns an error if the brokers' rules version is too old to accept several host tokens under one
-// signature.
-func checkBatchRules(ctx context.Context, c *cli.Connection) error {
-	cluster, err := cli.Read(ctx, c, (*api.Client).Cluster)
-	if err == nil && cluster.Rules < feature.TokenBatches {
-		return broker.Refuse(broker.Invalid, "rules-too-old", cluster.Rules+1)
-	}
-	return err
 }
 
 func tokenPath(dir string, name statement.HostName) string {

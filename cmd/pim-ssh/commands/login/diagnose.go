@@ -102,10 +102,6 @@ func (r *report) checkToken(t trial) {
 		r.problem("groups", "if you are not in any group, ask a group member to run this check; otherwise "+claimFix,
 			"the token has no %s claim, so groups could not be checked", entry.Groups)
 	}
-	if t.doc.V < policy.SSOVersion {
-		r.warning("provider", "ask a steward to run: pim-ssh policy renew --upgrade",
-			"the policy has the SSO rules of release 0.3.0, which refuse more kinds of token")
-	}
 
 	signIn, err := claims.ReadSignIn(t.doc, t.head, t.key)
 	switch {

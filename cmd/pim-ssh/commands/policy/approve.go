@@ -2,7 +2,6 @@ package policy
 
 import (
 	"context"
-	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -62,8 +61,6 @@ func connectToProposal(ctx context.Context, env *cli.Env, hash string) (*cli.Con
 func findProposal(ctx context.Context, c *cli.Connection, hash string) (*client.Proposal, error) {
 	p, err := c.Proposal(ctx)
 	switch {
-	case errors.Is(err, client.ErrNoProposals):
-		return nil, cli.Invalid("ask the steward for the signed policy file, then run: pim-ssh policy sign FILE", "%v", err)
 	case err != nil:
 		return nil, err
 	case p == nil && c.WaitingRevision() != nil:

@@ -60,7 +60,7 @@ func readAsMember(ctx context.Context, env *cli.Env) (policyedit.Published, erro
 
 	p, err := readPublished(ctx, env, c.Chain())
 	if err == nil && c.Oversees() {
-		if waiting, err := c.Proposal(ctx); err != nil && !errors.Is(err, client.ErrNoProposals) {
+		if waiting, err := c.Proposal(ctx); err != nil {
 			env.Term.Warn("cannot check whether a revision is waiting for signatures: %v", err)
 		} else if waiting != nil {
 			p.Waiting = waiting.Next

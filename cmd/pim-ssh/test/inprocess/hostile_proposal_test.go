@@ -67,20 +67,3 @@ func TestThreatABrokerGetsNoForkSignedUnawares(t *testing.T) {
 		t.Errorf("exit %d, %d filed: %s", code, len(o.filed), stderr)
 	}
 }
-
-func TestOlderBrokersMakeStewardsUseAFile(t *testing.T) {
-	o := startBrokerOfTwoStewards(t)
-	gwen := o.user("gwen")
-	for what, shown := range map[string]*api.Proposals{"0.2.0": nil, "rules 5": {Rules: 5}} {
-		o.proposals = shown
-		for _, command := range []string{"renew --yes", "approve"} {
-			_, stderr, code := gwen.Run(strings.Fields("policy " + command)...)
-			if code != 1 || !strings.Contains(stderr, "pim-ssh policy sign") || len(o.filed) > 0 {
-				t.Errorf("%s, %s: exit %d, %d filed: %s", what, command, code, len(o.filed), stderr)
-			}
-		}
-		if _, stderr, _ := gwen.Run("inbox"); strings.Contains(stderr, "proposed revisions") {
-			t.Errorf("%s: the inbox complains: %s", what, stderr)
-		}
-	}
-}

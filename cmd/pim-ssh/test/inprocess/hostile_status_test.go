@@ -19,6 +19,7 @@ type hostileCluster struct {
 	*deployment
 	cluster any
 	filed   []statement.Proof
+	refuse  func() *api.Problem // if set, it may refuse the next signed message
 }
 
 func startHostileCluster(t *testing.T, says any) *hostileCluster {
@@ -40,6 +41,10 @@ func startHostileCluster(t *testing.T, says any) *hostileCluster {
 		proof, wrong := statement.ParseProof(data)
 		if err != nil || wrong != nil {
 			writeJSON(w, api.Problem{Kind: "invalid"}, 400)
+			return
+		}
+		if o.refuse != nil && o.refuse() != nil {
+			writeJSON(w, o.refuse(), 403)
 			return
 		}
 		o.filed = append(o.filed, proof)

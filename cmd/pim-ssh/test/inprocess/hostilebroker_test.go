@@ -1,6 +1,7 @@
 package inprocess
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/json/v2"
@@ -17,6 +18,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -35,7 +37,7 @@ type hostileBroker struct {
 	removed            []statement.Proof
 	standing           []api.HostReport
 	states             []api.HostStateView
-	proposals          *api.Proposals // if nil, the route does not exist
+	proposals          *api.Proposals // if nil, no revision is waiting
 	revocations        int            // the HTTP status with which reading a revocation fails; if 0, the broker has forgotten the grant
 	earlyEnd           *api.EarlyEnd
 	breakglassSessions []api.EntryView // if nil, reading these and reviews fails
@@ -99,11 +101,7 @@ func (o *hostileBroker) routes() http.Handler {
 		writeJSON(w, api.HostStates{Hosts: o.states}, 200)
 	})
 	mux.HandleFunc("GET /v1/proposals", func(w http.ResponseWriter, r *http.Request) {
-		if o.proposals == nil {
-			denyRoute(w)
-			return
-		}
-		writeJSON(w, o.proposals, 200)
+		writeJSON(w, cmp.Or(o.proposals, &api.Proposals{Rules: event.Rules}), 200)
 	})
 	mux.HandleFunc("GET /v1/revocations/{id}", func(w http.ResponseWriter, r *http.Request) {
 		if o.revocations == 0 {

@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -160,6 +161,20 @@ func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
 	}
 	if end, _ := body.BackupEnd(); int(end.Events) != len(b.leaves) {
 		t.Errorf("the backup has %d events, and the restore says %q", len(b.leaves), body.Despite)
+	}
+}
+
+func TestRestoreWarnsOfOldRules(t *testing.T) {
+	for _, rules := range []int{7, event.Rules} {
+		s := newDeployment(t, "127.0.0.1:1")
+		b := s.newAuditLogWithRules(rules)
+		dave := s.user("dave")
+		file, identity := b.backup(dave.Dir, b.checkpoint())
+		_, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "--json",
+			"--out", filepath.Join(dave.Dir, "made"))
+		if warns := strings.Contains(stderr, fmt.Sprint("pim-ssh cluster rules ", event.Rules)); code != 0 || warns != (rules < event.Rules) {
+			t.Errorf("rules %d: exit %d: %s", rules, code, stderr)
+		}
 	}
 }
 

@@ -4,21 +4,31 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
 )
 
 // oldDeployment implements "olddeployment [FILE]". It replaces the running broker's deployment with one whose first
 // revision has the oldest policy version that fits, as earlier releases signed it. FILE is that revision's policy.yaml,
 // by default the broker's own. Nobody may have joined yet.
 func (s *script) oldDeployment(ts *testscript.TestScript, _ bool, args []string) {
+	s.bootstrapOld(ts, args)
+	s.broker(ts, false, nil)
+}
+
+// bootstrapOld stops the broker, and bootstraps its disk again. It returns the first revision.
+func (s *script) bootstrapOld(ts *testscript.TestScript, args []string) statement.Proof {
 	s.broker(ts, false, []string{"stop"})
 	dev := filepath.Join(s.work, "dev")
 	stored, err := os.ReadDir(filepath.Join(dev, "broker"))
@@ -45,5 +55,23 @@ func (s *script) oldDeployment(ts *testscript.TestScript, _ bool, args []string)
 
 	ts.Check(os.WriteFile(ts.Getenv("CHAIN"), chain, 0o600))
 	ts.Check(ts.Exec(ts.Getenv("BROKERD"), "bootstrap", ts.Getenv("CHAIN"), "--dir", filepath.Join(dev, "broker")))
+	return first
+}
+
+// oldRules implements "oldrules N". It is like olddeployment, but the deployment also starts with that rules version,
+// which the release that founded it put into its first raft entry.
+func (s *script) oldRules(ts *testscript.TestScript, _ bool, args []string) {
+	command, err := fsm.CommandFor(s.bootstrapOld(ts, nil), statement.TimeOf(time.Now()))
+	ts.Check(err)
+	command.Founding = 1
+	command.Rules, err = strconv.Atoi(args[0])
+	ts.Check(err)
+	entry, err := storage.EncodeEntry(command)
+	ts.Check(err)
+
+	store, err := storage.OpenRaft(filepath.Join(s.work, "dev", "broker"), nil)
+	ts.Check(err)
+	ts.Check(storage.CheckedLog{LogStore: store}.StoreLog(&raft.Log{Index: 2, Term: 1, Type: raft.LogCommand, Data: entry}))
+	ts.Check(store.Close())
 	s.broker(ts, false, nil)
 }

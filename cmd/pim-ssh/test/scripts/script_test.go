@@ -157,6 +157,7 @@ var scriptCommands = map[string]func(*testscript.TestScript, bool, []string){
 	"newhostkey":       withScript((*script).newHostKey),
 	"nextsecond":       nextSecond,
 	"olddeployment":    withScript((*script).oldDeployment),
+	"oldrules":         withScript((*script).oldRules),
 	"passkey":          withScript((*script).passkey),
 	"port":             port,
 	"provider":         withScript((*script).provider),

@@ -1,14 +1,14 @@
-# Stops a host that cannot enforce. Exit code 2 is from a version without check, and 127 from a host without the package.
+# Stops a host that cannot enforce. Exit code 127 is from a host without the package.
 - name: Run pim-hostd check
   ansible.builtin.shell: pim-hostd check -o json
   register: pim_ssh_check
   changed_when: false
-  failed_when: not (pim_ssh_check.stdout.startswith('{') or pim_ssh_check.rc == 2 or pim_ssh_check.rc == 127 and ansible_check_mode)
+  failed_when: not (pim_ssh_check.stdout.startswith('{') or pim_ssh_check.rc == 127 and ansible_check_mode)
   check_mode: false
 
 - name: Warn that the host was not checked
   ansible.builtin.debug:
-    msg: whether this host can enforce is unknown until pim-ssh-host 0.3.0 or later is installed
+    msg: whether this host can enforce is unknown until pim-ssh-host is installed
   when: pim_ssh_check.rc > 1
 
 - when: pim_ssh_check.rc <= 1
