@@ -207,7 +207,7 @@ func checkFresh(chain policy.Chain, read statement.Opened, now statement.Time) e
 // has.
 func checkDeployment(chain policy.Chain, head statement.Head) error {
 	if head.Deployment != chain.Deployment() || head.Person == "" {
-		return broker.Refusef(broker.Denied, "pim-ssh account join CHAINFILE", "the signed %s message is for a different deployment", head.Kind)
+		return broker.Refusef(broker.Denied, "pim-ssh login --no-sso CHAINFILE", "the signed %s message is for a different deployment", head.Kind)
 	}
 	switch chain.Place(head.Policy) {
 	case policy.Known:

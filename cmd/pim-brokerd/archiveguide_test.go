@@ -152,10 +152,10 @@ func (s *archiveStory) answers(commands ...string) map[string]string {
 	for _, command := range commands {
 		out, talk, code := s.frank.run(strings.Fields(command)...)
 		all[command] = fmt.Sprintf("exit %d\n%s", code, out)
-		if out == "" && !strings.HasPrefix(command, "play") {
+		if out == "" && !strings.HasPrefix(command, "audit play") {
 			s.t.Errorf("pim-ssh %s prints nothing: %s", command, talk)
 		}
-		if strings.HasPrefix(command, "play") {
+		if strings.HasPrefix(command, "audit play") {
 			all[command] += talk
 		}
 	}
@@ -202,7 +202,7 @@ func (s *archiveStory) archiveTwice() (old, young, since string) {
 	before = s.answers("audit list -o json", "audit list --person alice"+until, "audit grants -o json", "audit grants --no-index",
 		"audit grants -o json --host web1 --since "+first+" --until "+second, "audit export --format csv --since "+first+until,
 		"audit export --format ocsf --host web1"+until, "audit show -o json "+old, "audit show "+long, "audit show "+young,
-		"play --list "+old, "play --list "+long, "play --list "+young)
+		"audit play --list "+old, "audit play --list "+long, "audit play --list "+young)
 	s.want(s.dave, 0, "--no-input audit archive --drop -o json", `"events":512,…"periods":2,"added":256,"dropped":512`)
 	s.awaitDropped(512)
 	s.wantSame(before)
@@ -217,9 +217,9 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	s := newArchiveStory(t, t.TempDir())
 	old, young, since := s.archiveTwice()
 
-	s.want(s.frank, 8, "evidence -o old "+old)
-	s.want(s.frank, 8, "evidence verify old --deployment "+s.deployment.Chain.Deployment().String(), old[:9])
-	s.want(s.frank, 8, "report -o report.html")
+	s.want(s.frank, 8, "audit evidence --out old "+old)
+	s.want(s.frank, 8, "audit evidence verify old --deployment "+s.deployment.Chain.Deployment().String(), old[:9])
+	s.want(s.frank, 8, "audit report --out report.html")
 	if page, err := os.ReadFile(s.frank.file("report.html")); err != nil || !strings.Contains(string(page), old[:9]) {
 		t.Errorf("the report lacks %s: %v", old, err)
 	}
@@ -258,7 +258,7 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	s.want(s.frank, 0, "audit export --person erin --host web1 --since "+since+away, "/bin/echo")
 	s.want(s.frank, 8, "audit show "+young+away, "verified from event 512 on")
 	s.want(s.frank, 8, "audit show -o json "+young, `"from":512}`)
-	for _, command := range []string{"audit list", "audit export --format csv", "audit show " + old, "play --list " + old, "report"} {
+	for _, command := range []string{"audit list", "audit export --format csv", "audit show " + old, "audit play --list " + old, "audit report"} {
 		if out, talk, code := s.frank.run(strings.Fields(command + away)...); code != 1 || out != "" || !strings.Contains(talk, "only in the archive") {
 			t.Errorf("pim-ssh %s without the archive: exit %d\n%s%s", command, code, out, talk)
 		}
@@ -273,7 +273,7 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	s.awaitDropped(768)
 	s.want(s.frank, 1, "audit verify", "period/000001.json: brokers dropped the events 0 to 511…lost", "b1: verified from event 512 onwards")
 	s.want(s.frank, 1, "audit grants", "they are lost")
-	s.want(s.frank, 1, "play --list "+old, "they are lost")
+	s.want(s.frank, 1, "audit play --list "+old, "they are lost")
 	if page := s.localPage("record-grant?id=" + young); !strings.Contains(page, "/bin/echo") {
 		t.Errorf("the local page lacks a grant from after the loss:\n%s", page)
 	}
@@ -324,7 +324,7 @@ func TestAnArchiveOutlivesAKillAndIsRefusedAfterAnOlderRestore(t *testing.T) {
 	runs.Wait()
 	s.want(s.frank, 0, "audit verify", "verified: 256 events in 1 period")
 
-	s.want(s.dave, 0, "cluster restore backup --identity "+secret+" --why fire-in-the-machine-room --despite no-newer-backup-is-left --yes -o epoch")
+	s.want(s.dave, 0, "cluster restore backup --identity "+secret+" --why fire-in-the-machine-room --despite no-newer-backup-is-left --yes --out epoch")
 	s.restoreAll(s.dave.file("epoch"), s.names...)
 	s.want(s.dave, 7, "audit archive --drop", "contains a different audit log from the brokers'", "set a new, empty archive location")
 	s.want(s.frank, 1, "audit verify", "period/000001.json: this period is not in the audit log", "b1: verified: ")

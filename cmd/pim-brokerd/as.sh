@@ -17,5 +17,5 @@ programs='@programs@' # the directory that contains pim-brokerd
 [ ! -x "$programs/pim-ssh" ] || PATH="$programs:$PATH"
 unset SSH_AUTH_SOCK PIM_SSH_CONFIG PIM_SSH_PROFILE PIM_SSH_BROKER PIM_SSH_PROXY
 mkdir -p "$XDG_RUNTIME_DIR"
-[ -d "$XDG_STATE_HOME" ] || pim-ssh -q join "$dir/chain" --person "$user" --key "$dir/keys/$user" >/dev/null
+[ -d "$XDG_STATE_HOME" ] || pim-ssh -q login --no-sso "$dir/chain" --user "$user" --key "$dir/keys/$user" >/dev/null
 exec "$@"

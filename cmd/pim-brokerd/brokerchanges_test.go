@@ -145,7 +145,7 @@ func TestOneOfThreeBrokersMovesAndIsThenReplacedUnderItsName(t *testing.T) {
 		"pim-ssh cluster remove b3")
 	stranger, _ := startWaitingBroker(t, "b9")
 	for _, mistyped := range []string{freeAddress(), stranger.address} {
-		mustSay(t, dave.mustRun(2, "policy", "set", "brokers.b3.address="+mistyped, "--no-input"),
+		mustSay(t, dave.mustRun(2, "policy", "edit", "brokers.b3.address="+mistyped, "--no-input"),
 			"broker b3 does not answer at "+mistyped)
 	}
 	if said := dave.followRunbook("Change a broker's address", "dave", exampleAddress, b3.address); strings.Contains(said, "does not answer at") {
@@ -169,8 +169,8 @@ func TestTheOnlyBrokerLosesItsAddress(t *testing.T) {
 	t.Parallel()
 	dave, brokers := deploymentOf(t, "b1")
 	laptop := newUser(t)
-	laptop.mustRun(0, "account", "join", dave.file(userChain), "--key", dave.file(".ssh/id_ed25519"))
-	mustSay(t, dave.mustRun(1, "policy", "set", "brokers.b1.address="+freeAddress(), "--yes"), "pim-ssh policy sign")
+	laptop.mustRun(0, "login", "--no-sso", dave.file(userChain), "--key", dave.file(".ssh/id_ed25519"))
+	mustSay(t, dave.mustRun(1, "policy", "edit", "brokers.b1.address="+freeAddress(), "--yes"), "pim-ssh policy sign")
 	brokers[0].renumber()
 	mustSay(t, dave.mustRun(69, "cluster", "status"), "PIM_SSH_BROKER=HOST:PORT", "broker-changes.md")
 	dave.followRunbook("If it is the only broker", "dave", exampleAddress, brokers[0].address)

@@ -46,7 +46,7 @@ func (r *testCluster) joinedUserWith(program string, chain policy.Chain, person 
 	block, err := ssh.MarshalPrivateKey(r.deployment.PrivateKeys[person], "")
 	r.must(err)
 	key := write(r.t, d.dir, "key", string(pem.EncodeToMemory(block)))
-	if _, talk, code := d.run("join", r.chainFile(d.dir, chain), "--person", string(person), "--key",
+	if _, talk, code := d.run("login", "--no-sso", r.chainFile(d.dir, chain), "--person", string(person), "--key",
 		key); code != 0 {
 		r.t.Fatalf("%s cannot join:\n%s", person, talk)
 	}

@@ -100,7 +100,7 @@ var shortRequestID = regexp.MustCompile(`\br-[a-z2-7]{7}\b`)
 func TestTheTrialAcceptsTheNewestPolicyVersion(t *testing.T) {
 	n := startTrial(t)
 	n.await("host list", bothHostsReady)
-	n.as("dave", `policy set --yes roles.root.description=Everything 'host_addresses={db1: ["127.0.0.1"]}' `+
+	n.as("dave", `policy edit --yes roles.root.description=Everything 'host_addresses={db1: ["127.0.0.1"]}' `+
 		`'roles.once={hosts: any, accounts: [app], eligible: [alice], approvals: {count: 1, from: [bob]}, longest: 1h, commands_only: true}'`)
 	source, err := os.ReadFile(filepath.Join(n.dir, "policy.yaml"))
 	if err != nil {
@@ -168,7 +168,7 @@ func TestSetupInTheTrialLeavesTheRealSSHConfigAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := write(t, n.home, ".ssh/config", own)
-	edited := strings.TrimSpace(n.run("'" + n.dir + "/as' alice pim-ssh account setup"))
+	edited := strings.TrimSpace(n.run("'" + n.dir + "/as' alice pim-ssh login --setup --no-sso"))
 	if config, err := os.ReadFile(edited); !strings.HasPrefix(edited, n.dir) || !strings.Contains(string(config), "Include") {
 		t.Errorf("setup edited %s: %q, %v", edited, config, err)
 	}

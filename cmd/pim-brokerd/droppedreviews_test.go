@@ -62,7 +62,7 @@ func TestEverythingWorksAfterDropsForOpenReviewsAndBlocks(t *testing.T) {
 	inbox := s.want(s.frank, 0, "inbox", "e-3@web1", grants[0][:7], "drill")
 	for _, id := range []string{regexp.MustCompile(`\bd-\d+`).FindString(inbox), grants[0]} {
 		s.want(s.frank, 0, "show "+id)
-		s.want(s.frank, 0, "review "+id+" --why fine", "reviewed")
+		s.want(s.frank, 0, "access review "+id+" --why fine", "reviewed")
 	}
 	if shown := s.want(s.frank, 0, "show e-3@web1"); strings.Contains(shown, "archive") || strings.Contains(shown, "not reported") {
 		t.Errorf("the end of the session is missing:\n%s", shown)
@@ -83,7 +83,7 @@ func TestEverythingWorksAfterDropsForOpenReviewsAndBlocks(t *testing.T) {
 	s.want(s.frank, 0, "inbox", "e-3@web1", grants[1][:7])
 	s.want(s.frank, 0, "show e-3@web1", "only in the archive: pim-ssh audit show e-3@web1")
 	s.want(s.frank, 0, "audit show e-3@web1")
-	s.want(s.frank, 0, "review e-3@web1 "+grants[1]+" --why fine", "reviewed")
+	s.want(s.frank, 0, "access review e-3@web1 "+grants[1]+" --why fine", "reviewed")
 	s.want(s.dave, 0, "block yann@corp --why left", "id-yann")
 	s.want(s.dave, 4, "block nobody@corp --why left", "--subject ID")
 }

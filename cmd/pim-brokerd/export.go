@@ -62,7 +62,7 @@ func exportCommand(flags *flag.FlagSet) program.Action {
 			fmt.Fprintln(os.Stderr, "pim-brokerd:", backup.OnlyArchived(found.ArchiveSnapshot.Size()))
 		}
 		fmt.Fprintf(stdout,
-			"%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why TEXT -o restore\n",
+			"%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why TEXT --out restore\n",
 			files[0], signed.Size, signed.Root, filepath.Base(files[0]))
 		return nil
 	}

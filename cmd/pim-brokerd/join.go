@@ -58,7 +58,7 @@ func join(c config, name statement.BrokerName, proofs []statement.Proof, chain p
 	listed, known := chain.Current().Brokers[name]
 	if !known {
 		return "", fmt.Errorf("broker %s is not in this signed policy file; add the lines that pim-brokerd init "+
-			"printed to the policy, and once that revision is in effect, get a new file with: pim-ssh policy chain -o chain", name)
+			"printed to the policy, and once that revision is in effect, get a new file with: pim-ssh policy chain --out chain", name)
 	}
 	if err := checkKeys(c, listed); err != nil {
 		return "", explainKeyError(name, err)

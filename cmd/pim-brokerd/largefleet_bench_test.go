@@ -74,7 +74,7 @@ func BenchmarkLargeFleet(b *testing.B) {
 		users[prefix+"first-"] = commandUsers{r.joinedUser("alice"), r.joinedUser("bob"), false}
 		users[prefix] = commandUsers{r.joinedUser("alice"), r.joinedUser("bob"), true}
 		for _, d := range []*cliUser{users[prefix].alice, users[prefix].bob} {
-			spent[prefix+"setup-s"] = []float64{d.timed("", "account", "setup").Seconds()}
+			spent[prefix+"setup-s"] = []float64{d.timed("", "login", "--setup", "--no-sso").Seconds()}
 		}
 	}
 	operators := map[string]*cliUser{"floor-": small.joinedUser("dave"), "": large.joinedUser("dave")}

@@ -68,7 +68,7 @@ func TestCommandsInALargeFleet(t *testing.T) {
 	}
 
 	// Any command brings removals and new keys of saved hosts, and after a whole list also new hosts.
-	bob.mustRun(0, "account", "setup")
+	bob.mustRun(0, "login", "--setup", "--no-sso")
 	key, _ := statement.KeyOf(brokertest.Key(t).PublicKey())
 	rekeyed := statement.Report{Head: r.deployment.Head(statement.KindReport, ""), What: statement.HostKeysChanged,
 		Service: "pim-hostd", Sequence: 1, At: brokertest.Now(), HostKeys: []statement.Key{key}}

@@ -56,7 +56,7 @@ func TestNotifyTellsEachPersonWhatConcernsThem(t *testing.T) {
 	awaitMail("To: alice", "is revoked", "role root ends a grant when the alert fast_approval is raised")
 
 	frank := r.joinedUser("frank")
-	said := frank.mustRun(1, "notify", "test") + frank.mustRun(0, "notify", "status")
+	said := frank.mustRun(1, "alerts", "notify", "test") + frank.mustRun(0, "alerts", "notify", "status")
 	for _, want := range []string{"mail: delivered", "dead: .*connection refused", "wrong: .*LoadCredential",
 		"mail +gwen +rejected: .*550"} {
 		if !regexp.MustCompile(want).MatchString(said) {

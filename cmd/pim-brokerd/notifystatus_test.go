@@ -21,7 +21,7 @@ func (r *testCluster) requestAndWithdraw(reason string) {
 	r.must(err)
 }
 
-// awaitNotifyStatus waits until the output of pim-ssh notify status has matched each pattern. The test fails if the
+// awaitNotifyStatus waits until the output of pim-ssh alerts notify status has matched each pattern. The test fails if the
 // output contains a password.
 func (r *testCluster) awaitNotifyStatus(patterns ...string) {
 	r.t.Helper()
@@ -30,7 +30,7 @@ func (r *testCluster) awaitNotifyStatus(patterns ...string) {
 	defer func() { r.t.Log(said) }()
 	for _, pattern := range patterns {
 		r.waitFor("notify status to say "+pattern, func() bool {
-			said = frank.mustRun(0, "notify", "status")
+			said = frank.mustRun(0, "alerts", "notify", "status")
 			if strings.Contains(said, "sesame") {
 				r.t.Fatal("notify status shows a password")
 			}

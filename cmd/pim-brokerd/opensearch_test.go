@@ -122,7 +122,7 @@ func TestOpenSearchTakesAFeed(t *testing.T) {
 			t.Errorf("%s: %v", query, got)
 		}
 	}
-	said := r.joinedUser("frank").mustRun(0, "notify", "status")
+	said := r.joinedUser("frank").mustRun(0, "alerts", "notify", "status")
 	t.Logf("%d events and alerts\n%s", len(want), said)
 	for _, pattern := range []string{`rows +\d+ +0`, `ocsf +\d+ +0`, `strict +\d+ +2`, `wrong +0 +0 .*must be lowercase`,
 		`strict .*failed to parse field \[ticket\]`} {

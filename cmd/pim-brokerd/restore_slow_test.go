@@ -46,7 +46,7 @@ func TestBackedUpUnderLoadAndRestored(t *testing.T) {
 	}
 
 	restore := []string{"cluster", "restore", "backup", "--identity", secret, "--why", "fire in the machine room",
-		"--yes", "-o", "epoch"}
+		"--yes", "--out", "epoch"}
 	seen := frank.file("state/pim-ssh/checkpoints/b1") + "," + frank.file("state/pim-ssh/checkpoints/b2") + "," +
 		frank.file("state/pim-ssh/checkpoints/b3")
 	if said := dave.mustRun(7, append(restore, "--seen", seen)...); !strings.Contains(said, "including revocations") ||

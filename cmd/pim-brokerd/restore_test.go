@@ -77,7 +77,7 @@ func restoreAfterTwoLostDisks(t *testing.T, r *testCluster) {
 	}
 	r.kill("b2")
 	t.Log(runProgram(t, 0, "export", backup, "--to", public, "--config", r.brokers["b2"].config))
-	dave.mustRun(0, "cluster", "restore", "survivor", "--identity", secret, "--why", "two disks lost", "--yes", "-o",
+	dave.mustRun(0, "cluster", "restore", "survivor", "--identity", secret, "--why", "two disks lost", "--yes", "--out",
 		"epoch")
 	r.restoreAll(dave.file("epoch"), r.names...)
 	after := r.state("b1")
@@ -117,7 +117,7 @@ func restoreAfterTwoLostMachines(t *testing.T, r *testCluster) {
 	r.deployment.Chain = next
 	dave := r.joinedUser("dave") // dave joins again, with the new signed policy file
 	said := dave.mustRun(0, "cluster", "restore", first.file("survivor"), "--identity", secret, "--why", "one is left",
-		"--yes", "-o", "epoch", "-o", "json")
+		"--yes", "--out", "epoch", "-o", "json")
 	if !strings.Contains(said, `"policy":2,"brokers":["b2"]`) {
 		t.Errorf("it says %s", said)
 	}

@@ -72,7 +72,7 @@ func (r *backingUp) sign(from string, more ...string) (file, said string) {
 	r.epoch++
 	file = r.dave.file(fmt.Sprint("epoch", r.epoch))
 	return file, r.dave.mustRun(0, append([]string{"cluster", "restore", from, "--identity", r.secret, "--why", "fire",
-		"--yes", "-o", file}, more...)...)
+		"--yes", "--out", file}, more...)...)
 }
 
 // quarantine kills all brokers and runs pim-brokerd quarantine on each. If newMachines is true, it also deletes their

@@ -29,7 +29,7 @@ func TestClusterAddMakesWaitingBrokersVote(t *testing.T) {
 	write(t, dave.dir, userPolicy, strings.NewReplacer("\npeople:\n", "\npeople:\n  erin: {keys: [\""+string(key)+"\"]}\n",
 		"threshold: 1", "threshold: 2", "people: [dave]", "people: [dave, erin]").Replace(dave.read(userPolicy)))
 	dave.mustRun(0, "policy", "propose", dave.file(userPolicy), "--yes")
-	erin.mustRun(0, "account", "join", dave.file(userChain), "--key", erin.file("key"))
+	erin.mustRun(0, "login", "--no-sso", dave.file(userChain), "--key", erin.file("key"))
 
 	add := []string{"cluster", "add", second, third, "--yes"}
 	for range 2 {

@@ -14,7 +14,7 @@ import (
 // a grant of root on db1.
 func (s fullLab) renumber(t *testing.T) {
 	const command = "pim-ssh host address db1 10.77.0.121"
-	s.pim(t, "alice", "account", "setup").Want(t, 0) // otherwise her ssh finds db1 through /etc/hosts
+	s.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0) // otherwise her ssh finds db1 through /etc/hosts
 	db1 := probedHost{fullLab: s, host: "db1"}
 	db1.awaitReady(t)
 	// Creating a file in /etc makes the agent run its check now, instead of within five minutes.

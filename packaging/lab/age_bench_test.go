@@ -181,14 +181,14 @@ const agedTarget = "db-admin@app050"
 func (s *agedLab) request(b *testing.B) readings {
 	got := s.As(b, "alice", "rusage", "pim-ssh", "request", agedTarget, "--for", "1h", "--why", b.Name(), "--no-wait")
 	r := parseRusage(b, got)
-	s.pim(b, "alice", "withdraw", regexp.MustCompile(`r-[a-z2-7]{26}`).FindString(got.Err)).Want(b, 0)
+	s.pim(b, "alice", "cancel", regexp.MustCompile(`r-[a-z2-7]{26}`).FindString(got.Err)).Want(b, 0)
 	return r
 }
 
 func (s *agedLab) approval(b *testing.B) readings {
 	id := s.ask(b, "alice", agedTarget, "1h")
 	r := s.measureAs(b, "bob", "pim-ssh", "approve", "--yes", id)
-	s.pim(b, "alice", "return", grantOf(id)).Ended(b)
+	s.pim(b, "alice", "cancel", grantOf(id)).Ended(b)
 	return r
 }
 
@@ -203,8 +203,8 @@ func (s *agedLab) revocation(b *testing.B) readings {
 // revisions.
 func (s *agedLab) proposeFile(b *testing.B) readings {
 	user := s.prepareJoiner(b)
-	s.Put(b, "desk", "/srv/joiner.pub", 0o644, []byte(keyOf(b, brokertest.Key(b))))
-	s.pim(b, "dave", "policy", "person", "add", user, "--key", "/srv/joiner.pub", "--policy", "policy.yaml").Want(b, 0)
+	entry := fmt.Sprintf(`  %s: {keys: [%q]}`, user, keyOf(b, brokertest.Key(b)))
+	s.As(b, "dave", "sed", "-i", "s|^people:$|&\\n"+entry+"|", "policy.yaml").Want(b, 0)
 	return s.measureAs(b, "dave", "pim-ssh", "policy", "propose", "policy.yaml", "--yes")
 }
 
@@ -285,8 +285,8 @@ func (s *agedLab) publish(b *testing.B) readings {
 	s.Put(b, "desk", "/srv/joiner.pub", 0o644, []byte(keyOf(b, brokertest.Key(b))))
 	brokerBefore := s.settledCPU(b, "b1", brokerService)
 	agentBefore := s.settledCPU(b, "db1", agentServices)
-	r := s.measureAs(b, "dave", "pim-ssh", "policy", "person", "add", user, "--key", "/srv/joiner.pub",
-		"--group", "engineers", "--policy", "policy.yaml", "--propose", "--yes")
+	r := s.measureAs(b, "dave", "pim-ssh", "user", "add", user, "--keys", "/srv/joiner.pub",
+		"--group", "engineers", "--policy", "policy.yaml", "--yes")
 	r["broker-cpu-ms"] = s.settledCPU(b, "b1", brokerService) - brokerBefore
 	r["agent-cpu-ms"] = s.settledCPU(b, "db1", agentServices) - agentBefore
 	return r

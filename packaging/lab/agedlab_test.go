@@ -95,7 +95,7 @@ func (s *agedLab) bootstrap(b *testing.B, doc *policy.Document) {
 	s.Put(b, "b1", "/root/chain", 0o644, chain)
 	s.Exec(b, "b1", "pim-brokerd", "bootstrap", "/root/chain", "--start").Want(b, 0)
 	for _, user := range []string{"alice", "bob", "dave", "frank"} {
-		s.pim(b, user, "account", "join", "/srv/chain", "--setup").Want(b, 0)
+		s.pim(b, user, "login", "--no-sso", "/srv/chain", "--setup").Want(b, 0)
 	}
 	wait.Within(b, "the newest rules", time.Minute, func() bool {
 		return s.pim(b, "dave", "cluster", "rules").Out == fmt.Sprintln(brokerevent.Rules)

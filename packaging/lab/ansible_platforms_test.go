@@ -59,9 +59,9 @@ func TestPlatformAnsible(t *testing.T) {
 	}
 	c.mustRun(t, `[ "$(find inventory -type f)" = inventory/hosts/all ]; grep ecdsa-sha2 brokers.yaml
 		pim-ssh policy draft db1.json web1.json --brokers brokers.yaml --steward dave
-		pim-ssh policy sign draft/policy.yaml --first -o chain
+		pim-ssh policy sign draft/policy.yaml --first --out chain
 		`+quickly+play+` -l b1 -e pim_ssh_bootstrap=true
-		pim-ssh join chain; pim-ssh host token --from hosts.txt; ssh-keygen -q -t ed25519 -N '' -f job
+		pim-ssh login --no-sso chain; pim-ssh host token --from hosts.txt; ssh-keygen -q -t ed25519 -N '' -f job
 		`+exemptions)
 
 	// A host that cannot enforce keeps its token, and the other goes on.
@@ -79,6 +79,6 @@ func TestPlatformAnsible(t *testing.T) {
 	}
 	c.wantSays(t, true, "ssh -F none -o UserKnownHostsFile="+c.state+"/known_hosts -o IdentitiesOnly=yes -i job root@db1 id",
 		"the job of {{ root }}")
-	c.mustRun(t, `pim-ssh join chain --key ansible.key; pim-ssh request ansible@db1,web1 --for 30m --why "nightly run"`)
+	c.mustRun(t, `pim-ssh login --no-sso chain --key ansible.key; pim-ssh request ansible@db1,web1 --for 30m --why "nightly run"`)
 	c.wantSecondRunUnchanged(t, s)
 }

@@ -24,7 +24,7 @@ func TestBackupRunsByItsUnit(t *testing.T) {
 		r.typeCommand(t, guideCommand{prompt: prompt, line: line, shows: shows})
 	}
 	run("dave$", "pim-ssh policy add-admin-roles")
-	run("dave$", "pim-ssh policy set stewards.threshold=2 archive.at=/srv/archive archive.keep=1s")
+	run("dave$", "pim-ssh policy edit stewards.threshold=2 archive.at=/srv/archive archive.keep=1s")
 	run("desk#", "install -d /srv/archive; ! systemctl is-enabled pim-ssh-backup.timer", "disabled")
 	run("desk#", "! /usr/share/pim-ssh/setup-backup CODE AGE-SECRET-KEY-1Q", "usage")
 

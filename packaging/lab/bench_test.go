@@ -48,7 +48,7 @@ func BenchmarkRevoke(b *testing.B) {
 		}
 		s.awaitEscapesGone(b)
 		floor = append(floor, time.Since(killed))
-		s.pim(b, "alice", "return", id).Ended(b)
+		s.pim(b, "alice", "cancel", id).Ended(b)
 	}
 	report(b, "revoke", took, floor)
 }
@@ -77,7 +77,7 @@ func BenchmarkWithoutTheFirstBroker(b *testing.B) {
 	s := fullLab{labtest.Up(b, "--brokers", "3", "--hosts", "1")}
 	asks := func() (took []time.Duration) {
 		for range max(b.N, 5) {
-			took = append(took, s.pim(b, "alice", "whoami").Want(b, 0).Took)
+			took = append(took, s.pim(b, "alice", "account", "whoami").Want(b, 0).Took)
 		}
 		return took
 	}

@@ -103,10 +103,15 @@ Match all
 	}
 	s.root(t, "db1", "usermod -aG disk erin; systemctl restart pim-hostd")
 	wait.Within(t, "the removal of bob's key to name erin's account", timeout, func() bool {
-		got := s.As(t, "dave", "sh", "-c", "cp policy.yaml try.yaml; "+
-			"pim-ssh policy person key bob --remove all --add /etc/ssh/ssh_host_ed25519_key.pub --policy try.yaml")
+		got := s.As(t, "dave", "sh", "-c", `sed "s|$0|$1|" policy.yaml >try.yaml; pim-ssh policy diff try.yaml`,
+			s.keyText(t, "db1", "/etc/ssh/stolen"), s.keyText(t, "desk", "/etc/ssh/ssh_host_ed25519_key.pub"))
 		return strings.Contains(got.Err, "can log in as erin on db1, through /home/erin/.ssh/authorized_keys")
 	})
+}
+
+// keyText returns the base64 part of a public key file.
+func (s *stolenKey) keyText(t *testing.T, machine, path string) string {
+	return strings.Fields(string(s.Get(t, machine, path)))[1]
 }
 
 // thiefsLoop is a shell loop that tries sudo every second. It adds a line to /tmp/tries-$1 for each try, and creates
@@ -120,12 +125,11 @@ func (s *stolenKey) block(t *testing.T) {
 			` 'setsid -f loop detached >/dev/null 2>&1 </dev/null; systemd-run --user loop service'`).Want(t, 0)
 	}
 	s.Cut(t, "web1")
-	s.pim(t, "dave", "key", "block", "bob", "--why", "INC-51").Want(t, 0)
+	s.pim(t, "dave", "block", "bob", "--why", "INC-51").Want(t, 0)
 	s.wantThief(t, "db1", false)
 	s.root(t, "desk", `cd /home/bob/.ssh; rm id_ed25519*; ssh-keygen -q -t ed25519 -N '' -f id_ed25519; chown bob *
 		cp id_ed25519.pub /tmp/new.pub`)
-	s.pim(t, "dave", "policy", "person", "key", "bob", "--remove", "all", "--add", "/tmp/new.pub").Want(t, 0)
-	s.revise(t)
+	s.revise(t, s.keyText(t, "db1", "/etc/ssh/stolen"), s.keyText(t, "desk", "/tmp/new.pub"))
 	s.Heal(t, "web1")
 	s.wantThief(t, "web1", false)
 	for _, host := range bothHosts {
@@ -138,7 +142,7 @@ func (s *stolenKey) block(t *testing.T) {
 func (s *stolenKey) nextGrant(t *testing.T) {
 	s.As(t, "bob", "sh", "-c", "ssh-add -qD; ssh-add -q").Want(t, 0)
 	s.root(t, "desk", "cp /home/dave/next /tmp/next; chmod 644 /tmp/next")
-	s.pim(t, "bob", "join", "/tmp/next", "--key", "/home/bob/.ssh/id_ed25519").Want(t, 0)
+	s.pim(t, "bob", "login", "--no-sso", "/tmp/next", "--key", "/home/bob/.ssh/id_ed25519").Want(t, 0)
 	id := s.grant(t, "bob", "root@db1,web1", "20m", "carol", "gwen")
 	for _, host := range bothHosts {
 		s.Put(t, host, "/home/bob/.ssh/authorized_keys2", 0o644, s.Get(t, "desk", "/tmp/new.pub"))
@@ -157,7 +161,7 @@ func (s *stolenKey) nextGrant(t *testing.T) {
 			func() bool { return s.ssh(t, "bob", host, "sudo -n id -un").Out == "root\n" })
 		s.root(t, host, "test ! -e /tmp/rooted")
 	}
-	s.pim(t, "bob", "return", id).Ended(t)
+	s.pim(t, "bob", "cancel", id).Ended(t)
 }
 
 func (s *stolenKey) damage(t *testing.T) {
@@ -186,15 +190,15 @@ func (s *stolenKey) reboot(t *testing.T) {
 func (s *stolenKey) observe(t *testing.T) {
 	s.root(t, "db1", "pim-hostd observe")
 	s.wantThief(t, "db1", true)
-	wait.Within(t, "key block to name db1", timeout, func() bool {
-		got := s.pim(t, "dave", "key", "block", string(s.Get(t, "db1", "/etc/ssh/stolen")), "--why", "again").Want(t, 0)
+	wait.Within(t, "block to name db1", timeout, func() bool {
+		got := s.pim(t, "dave", "block", string(s.Get(t, "db1", "/etc/ssh/stolen")), "--why", "again").Want(t, 0)
 		return strings.Contains(got.Err, "db1 is in observe mode") && strings.Contains(got.Err, "can log in as erin on db1")
 	})
 	s.awaitSuccess(t, "db1", "root", "journalctl -q -o cat | grep -q 'is in observe mode: the login as bob'")
 }
 
 func (s *stolenKey) lift(t *testing.T) {
-	s.pim(t, "dave", "key", "unblock", "bob", "--why", "found").Want(t, 0)
+	s.pim(t, "dave", "unblock", string(s.Get(t, "db1", "/etc/ssh/stolen")), "--why", "found").Want(t, 0)
 	s.wantThief(t, "web1", true)
 	s.pim(t, "frank", "audit", "verify").Want(t, 0)
 }

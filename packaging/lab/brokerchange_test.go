@@ -33,12 +33,12 @@ func (c *changingBrokers) requestWithCode(t *testing.T, code string) labtest.Res
 		"--totp", code)
 }
 
-// wantCodesAccepted waits until `totp status` says that alice is enrolled, and checks that a recovery code works exactly
+// wantCodesAccepted waits until `account totp status` says that alice is enrolled, and checks that a recovery code works exactly
 // once.
 func (c *changingBrokers) wantCodesAccepted(t *testing.T) {
 	t.Helper()
 	wait.Within(t, "every broker to check alice's codes", time.Minute, func() bool {
-		return c.pim(t, "alice", "totp", "status").Out == "enrolled\n"
+		return c.pim(t, "alice", "account", "totp", "status").Out == "enrolled\n"
 	})
 	c.requestWithCode(t, c.recovery[0]).Want(t, 0)
 	if again := c.requestWithCode(t, c.recovery[0]).Want(t, 3); !strings.Contains(again.Err, "used") {
@@ -55,7 +55,7 @@ func (c *changingBrokers) signNewKeys(t *testing.T, broker string) {
 	line := regexp.MustCompile(`(?m)^  ` + broker + `: \{address.*$`)
 	text := line.ReplaceAllLiteral(c.Get(t, "desk", "/home/dave/policy.yaml"), []byte(line.FindString(printed)))
 	c.Put(t, "desk", "/home/dave/policy.yaml", 0o644, text)
-	c.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "-o", "chain").Want(t, 0)
+	c.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "--out", "chain").Want(t, 0)
 }
 
 // replace replaces a broker by one with new keys and an empty disk.
@@ -64,7 +64,7 @@ func (c *changingBrokers) replace(t *testing.T, broker string) {
 	c.Exec(t, broker, "sh", "-ec", "systemctl disable --now pim-brokerd; rm -r "+brokerDir).Want(t, 0)
 	c.pim(t, "dave", "cluster", "remove", broker, "--yes").Want(t, 0)
 	c.signNewKeys(t, broker)
-	c.pim(t, "dave", "policy", "apply", "chain").Want(t, 0)
+	c.pim(t, "dave", "policy", "propose", "chain").Want(t, 0)
 	c.Put(t, broker, "/root/chain", 0o644, c.Get(t, "desk", "/home/dave/chain"))
 	_, add, _ := strings.Cut(c.Exec(t, broker, "pim-brokerd", "join", "/root/chain").Want(t, 0).Out, "as an operator: ")
 	c.Exec(t, broker, "systemctl", "enable", "--now", "pim-brokerd").Want(t, 0)
@@ -112,7 +112,7 @@ func (c *changingBrokers) newKey(t *testing.T, file, aside string) {
 	t.Helper()
 	c.Exec(t, "b1", "mv", brokerDir+file, brokerDir+aside).Want(t, 0)
 	c.signNewKeys(t, "b1")
-	c.pim(t, "dave", "policy", "apply", "chain").Want(t, 0)
+	c.pim(t, "dave", "policy", "propose", "chain").Want(t, 0)
 	c.Exec(t, "b1", "systemctl", "restart", "pim-brokerd").Want(t, 0)
 }
 
@@ -122,7 +122,7 @@ func (c *changingBrokers) everybodyJoins(t *testing.T) {
 	t.Helper()
 	c.Put(t, "desk", "/srv/chain", 0o644, c.Get(t, "desk", "/home/dave/chain"))
 	for _, user := range []string{"alice", "erin", "bob", "dave", "frank"} {
-		c.pim(t, user, "join", "/srv/chain").Want(t, 0)
+		c.pim(t, user, "login", "--no-sso", "/srv/chain").Want(t, 0)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestBrokerGetsNewKeys(t *testing.T) {
 	c.ssh(t, "alice", "postgres@db1", "true").Want(t, 0)
 	c.newKey(t, "ca", "ca.old")
 	c.awaitPolicy(t, "db1", "revision=3")
-	c.pim(t, "alice", "cert", grant).Want(t, 0)
+	c.pim(t, "alice", "access", "cert", grant).Want(t, 0)
 	wait.Within(t, "her grant to open ssh with the new key", time.Minute, func() bool {
 		return c.ssh(t, "alice", "postgres@db1", "true").Code == 0
 	})
@@ -203,14 +203,14 @@ func TestRestoreOntoANewBroker(t *testing.T) {
 	tokenOver := time.Now().Add(time.Minute)
 	c.enrolWeb1(t, "45s")
 	c.enterAtConsole(t, "e-1@db1")
-	c.pim(t, "dave", "key", "block", "mallory", "--why", "her laptop was stolen").Want(t, 0)
+	c.pim(t, "dave", "block", "mallory", "--why", "her laptop was stolen").Want(t, 0)
 	c.awaitJournal(t, "db1", "pim-hostd", "key blocked")
 	lost := c.Get(t, "b1", brokerDir+"record/checkpoint")
 	c.Exec(t, "b1", "sh", "-ec", "systemctl stop pim-brokerd; pim-brokerd quarantine").Want(t, 0)
 	c.restoreOnly(t, "/home/dave/epoch1")
 	c.review(t, "e-1@db1")
 	c.awaitOutput(t, "block_forgotten", "alerts")
-	c.pim(t, "dave", "key", "block", "mallory", "--why", "again").Want(t, 0)
+	c.pim(t, "dave", "block", "mallory", "--why", "again").Want(t, 0)
 	c.wantRecovered(t, time.Now())
 	c.wantContradictionReported(t, lost)
 
@@ -225,7 +225,7 @@ func TestRestoreOntoANewBroker(t *testing.T) {
 	c.awaitDoctor(t, "web1", "host_unknown")
 	c.enrolWeb1(t, "1h")
 
-	status := c.pim(t, "alice", "totp", "status").Want(t, 0)
+	status := c.pim(t, "alice", "account", "totp", "status").Want(t, 0)
 	t.Log(status.Out, status.Err)
 	if !strings.Contains(status.Out, "b1 cannot verify your codes") ||
 		!strings.Contains(status.Err, "pim-ssh account totp reset alice") {

@@ -20,7 +20,7 @@ func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
 	wait.Within(t, "db1 to say which policies it reads", timeout, func() bool {
 		return strings.Contains(r.pim(t, "dave", "host", "list").Out, "ready")
 	})
-	r.typeAs(t, "dave", "pim-ssh policy set 'stewards.people=[carol, dave]'")
+	r.typeAs(t, "dave", "pim-ssh policy edit 'stewards.people=[carol, dave]'")
 
 	r.givePackages(t, debs, "b1")
 	// The lab's brokers run no sshd, and have no password for the console.
@@ -59,7 +59,7 @@ func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
 			r.wantBrokerIsBack(t)
 		},
 		"Stop a revision": func(t *testing.T, follow func()) {
-			r.typeAs(t, "dave", "pim-ssh policy set roles.root.longest=2h")
+			r.typeAs(t, "dave", "pim-ssh policy edit roles.root.longest=2h")
 			follow()
 		},
 		"Make an urgent change": func(t *testing.T, follow func()) {

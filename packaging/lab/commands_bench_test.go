@@ -13,7 +13,7 @@ import (
 func BenchmarkCommands(b *testing.B) {
 	const runs = 40
 	s := fullLab{labtest.Up(b)}
-	s.pim(b, "alice", "setup").Want(b, 0)
+	s.pim(b, "alice", "login", "--setup", "--no-sso").Want(b, 0)
 	s.grant(b, "alice", "db-admin@db1", "1h", "bob")
 	each := func(b *testing.B, command string) float64 {
 		line := fmt.Sprintf("for i in $(seq %d); do %s >/dev/null; done", runs, command)

@@ -66,5 +66,5 @@ func (s directoryLab) stolenHook(t *testing.T) {
 	}
 	id := s.grant(t, "alice", "listed-root@db1", "20m", "gwen")
 	s.awaitLogin(t, "alice", "root@db1")
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 }

@@ -70,7 +70,7 @@ func (s directoryLab) login(t *testing.T, user string, flags ...string) ssoSessi
 	var who struct {
 		SignIn ssoSessionJSON `json:"sign_in"`
 	}
-	got := s.pim(t, user, "whoami", "-o", "json").Want(t, 0)
+	got := s.pim(t, user, "account", "whoami", "-o", "json").Want(t, 0)
 	if err := json.Unmarshal([]byte(got.Out), &who); err != nil || who.SignIn.At.IsZero() {
 		t.Fatalf("whoami shows no sign-in: %v\n%s", err, got.Out)
 	}
@@ -152,7 +152,7 @@ func (s directoryLab) noRoute(t *testing.T) {
 func (s directoryLab) checkSetUp(t *testing.T) {
 	subject := strings.TrimSpace(s.Do(t, "directory", "subject", "zoe").Out)
 	wantSaid(t, s.pim(t, "zoe", "login", "--check").Want(t, 0), "subject "+subject, "person zoe@corp", "groups corp:dba")
-	wantSaid(t, s.pim(t, "zoe", "whoami").Refused(t), "pim-ssh login")
+	wantSaid(t, s.pim(t, "zoe", "account", "whoami").Refused(t), "pim-ssh login")
 
 	checkWith := func(right, wrong string) labtest.Result {
 		changed := strings.Replace(string(s.Get(t, "desk", "/home/dave/policy.yaml")), right, wrong, 1)
@@ -183,7 +183,7 @@ func (s directoryLab) member(t *testing.T) {
 		t.Errorf("in her own account: %q\n%s", got.Out, got.Err)
 	}
 	s.wantNoAccess(t, "yann", "db1", "postgres")
-	s.pim(t, "zoe", "return", grantOf(id)).Ended(t)
+	s.pim(t, "zoe", "cancel", grantOf(id)).Ended(t)
 	s.wantNoAccess(t, "zoe", "db1", "postgres")
 }
 
@@ -194,8 +194,8 @@ func (s directoryLab) joiner(t *testing.T) {
 	id := s.ask(t, "victor", "root@db1", "20m")
 	wantSaid(t, s.pim(t, "carol", "approve", "--yes", id).Want(t, 0), ", with MFA")
 	s.awaitLogin(t, "victor", "root@db1")
-	s.pim(t, "victor", "return", grantOf(id)).Ended(t)
-	wantSaid(t, s.pim(t, "victor", "whoami").Want(t, 0), "policy revision 1,")
+	s.pim(t, "victor", "cancel", grantOf(id)).Ended(t)
+	wantSaid(t, s.pim(t, "victor", "account", "whoami").Want(t, 0), "policy revision 1,")
 	wantSaid(t, s.tryRequest(t, "zoe", "root@db1").Want(t, 3), "requires an SSO login with MFA")
 }
 
@@ -208,7 +208,7 @@ func (s directoryLab) approverAndAuditor(t *testing.T) {
 	}
 	wantSaid(t, s.pim(t, "xavier", "approve", "--yes", id).Want(t, 0), "a compromised corp could obtain this role alone")
 	s.awaitLogin(t, "zoe", "deploy@web1")
-	s.pim(t, "zoe", "return", grantOf(id)).Ended(t)
+	s.pim(t, "zoe", "cancel", grantOf(id)).Ended(t)
 	wait.Within(t, "xavier's approval in what wanda reads", timeout, func() bool {
 		return strings.Contains(s.pim(t, "wanda", "audit", "list").Want(t, 0).Out, "xavier@corp")
 	})
@@ -221,7 +221,7 @@ func (s directoryLab) oneUserWithTwoKeys(t *testing.T) {
 	s.As(t, "yann", "env", "LAB_PERSON=bob", "pim-ssh", "login").Want(t, 0)
 	id := s.ask(t, "yann", "db-admin@db1", "20m")
 	wantSaid(t, s.pim(t, "bob", "approve", "--yes", id).Want(t, 3), "your own request")
-	s.pim(t, "yann", "withdraw", id).Want(t, 0)
+	s.pim(t, "yann", "cancel", id).Want(t, 0)
 
 	id = s.ask(t, "zoe", "db-admin@db1", "20m")
 	s.pim(t, "yann", "approve", "--yes", id).Refused(t)
@@ -244,7 +244,7 @@ func (s directoryLab) spellings(t *testing.T) {
 	s.awaitSuccess(t, "db1", "root", "journalctl -q -o cat -u pim-hostd | grep -q 'account refused.*"+id+"'")
 	s.awaitLogin(t, "victor", "postgres@db1")
 	s.ExecAs(t, "db1", "postgres", "sudo", "-n", "systemctl", "restart", "postgresql").Want(t, 1)
-	s.pim(t, "victor", "return", id).Ended(t)
+	s.pim(t, "victor", "cancel", id).Ended(t)
 	s.change(t, "account", "victor", "victor")
 }
 
@@ -263,7 +263,7 @@ func (s directoryLab) ownAccount(t *testing.T) {
 			return s.ssh(t, "zoe", own, "sudo -n -u "+way.account+" id -un").Out == way.account+"\n"
 		})
 		s.ssh(t, "zoe", "yann@"+way.host, "true").Want(t, 255)
-		s.pim(t, "zoe", "return", id).Ended(t)
+		s.pim(t, "zoe", "cancel", id).Ended(t)
 		s.ssh(t, "zoe", own, "true").Want(t, 255)
 	}
 	s.Exec(t, "db1", "grep", "-q", "^zoe:", "/etc/passwd").Want(t, 1)
@@ -285,7 +285,7 @@ func (s directoryLab) listedKeysOnly(t *testing.T) {
 	})
 	id := s.grant(t, "zoe", "db-admin@db1", "20m", "carol")
 	s.awaitLogin(t, "zoe", "zoe@db1")
-	s.pim(t, "zoe", "return", id).Ended(t)
+	s.pim(t, "zoe", "cancel", id).Ended(t)
 	s.revise(t, line, "")
 	awaitPassword()
 }
@@ -300,7 +300,7 @@ func (s directoryLab) rotation(t *testing.T) {
 	s.login(t, "victor", "--fresh")
 	id := s.grant(t, "victor", "db-admin@db1", "20m", "carol")
 	s.awaitLogin(t, "victor", "postgres@db1") // this shows that the broker and the host have replaced the old key
-	s.pim(t, "victor", "return", id).Ended(t)
+	s.pim(t, "victor", "cancel", id).Ended(t)
 	wantSaid(t, s.tryRequest(t, "zoe", "web-deploy@web1").Want(t, 3), "pim-ssh login")
 
 	s.ssh(t, "zoe", "postgres@db1", "true").Want(t, 0)
@@ -340,7 +340,7 @@ func (s directoryLab) providerDown(t *testing.T) {
 	})
 	var refused labtest.Result
 	wait.Poll(timeout, func() bool { // retry, because ssh does not wait for the reason when brokers are slow
-		refused = s.pim(t, "victor", "ssh", "postgres@db1", "true").Want(t, 255)
+		refused = s.pim(t, "victor", "access", "ssh", "postgres@db1", "true").Want(t, 255)
 		return strings.Contains(refused.Err, "the identity provider corp")
 	})
 	wantSaid(t, refused, "the identity provider corp")
@@ -348,7 +348,7 @@ func (s directoryLab) providerDown(t *testing.T) {
 	s.awaitSuccess(t, "db1", "zoe", "sudo -n -u postgres true")
 	id := s.grant(t, "alice", "db-admin@db1", "20m", "carol")
 	s.awaitLogin(t, "alice", "postgres@db1")
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 
 	s.Start(t, "idp")
 	s.awaitLogin(t, "victor", "postgres@db1")
@@ -356,8 +356,8 @@ func (s directoryLab) providerDown(t *testing.T) {
 
 func (s directoryLab) block(t *testing.T) {
 	runs := s.keepSession(t, "victor", "7932")
-	s.pim(t, "carol", "subject", "block", "victor@corp", "--why", "no operator").Refused(t)
-	s.pim(t, "dave", "subject", "block", "victor@corp", "--why", "INC-53").Want(t, 0)
+	s.pim(t, "carol", "block", "victor@corp", "--why", "no operator").Refused(t)
+	s.pim(t, "dave", "block", "victor@corp", "--why", "INC-53").Want(t, 0)
 	wait.Within(t, "the end of victor's session", timeout, func() bool { return !runs() })
 	s.wantNoAccess(t, "victor", "db1", "postgres")
 	s.pim(t, "victor", "login", "--fresh")
@@ -394,7 +394,7 @@ func (s directoryLab) crowd(t *testing.T) {
 	if standingAfter != standing {
 		t.Errorf("the standing privileges were\n%sand are\n%s", standing, standingAfter)
 	}
-	s.pim(t, "wanda", "return", id).Ended(t)
+	s.pim(t, "wanda", "cancel", id).Ended(t)
 }
 
 func (s directoryLab) leaver(t *testing.T) {
@@ -417,7 +417,7 @@ func (s directoryLab) leaver(t *testing.T) {
 	s.awaitSuccess(t, "db1", "root", fmt.Sprintf("systemctl show -P NextElapseUSecRealtime pim-%s-end.timer | grep -q '%s'",
 		id, end.UTC().Format(time.DateTime)))
 	// Fetch a new certificate, because hosts refuse one that outlasts the shortened grant.
-	s.pim(t, "zoe", "cert", id).Want(t, 0)
+	s.pim(t, "zoe", "access", "cert", id).Want(t, 0)
 	s.Kill(t, "b1")
 	got := s.ssh(t, "zoe", "postgres@db1", "true")
 	if wasRunning := runs(); (got.Code != 0 || !wasRunning) && time.Now().Before(end.Add(-endsBy)) {

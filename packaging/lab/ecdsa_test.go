@@ -34,7 +34,7 @@ func TestPlatformWithoutEd25519(t *testing.T) {
 		t.Helper()
 		return strings.TrimSpace(s.As(t, user, "sh", "-ec", line).Want(t, 0).Out)
 	}
-	s.pim(t, "alice", "setup").Want(t, 0)
+	s.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0)
 	id := s.grant(t, "alice", "db-admin@db1", "1h", "bob")
 	s.awaitLogin(t)
 
@@ -61,20 +61,20 @@ func TestPlatformWithoutEd25519(t *testing.T) {
 	s.Put(t, "desk", "/home/dave/policy.yaml", 0o644, []byte(policy))
 	s.Exec(t, "desk", "cp", "-r", "/root/custodians", "/home/dave/old").Want(t, 0)
 	s.Exec(t, "desk", "chown", "-R", "dave", "/home/dave/old").Want(t, 0)
-	onDesk("dave", `pim-ssh policy sign policy.yaml --yes -o next
+	onDesk("dave", `pim-ssh policy sign policy.yaml --yes --out next
 		for c in c1 c2; do pim-ssh policy sign next.partial --yes --custodian $c --key old/$c; done
-		pim-ssh policy apply next`)
+		pim-ssh policy propose next`)
 	s.Exec(t, "b1", "systemctl", "restart", "pim-brokerd").Want(t, 0)
 
 	// The grant from before goes on, with a new key.
 	s.awaitLogin(t)
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 
 	// The host enrols again with an ECDSA identity. Then it follows the broker and reports, as before.
 	s.pim(t, "dave", "host", "remove", "db1", "--why", "an ECDSA identity", "--yes").Want(t, 0)
 	s.Put(t, "db1", "/root/token", 0o600, []byte(onDesk("dave",
-		"pim-ssh -q host token db1 --label tier=db --address 10.77.0.21 -o again.token >&2; cat again.token")))
+		"pim-ssh -q host token db1 --label tier=db --address 10.77.0.21 --out again.token >&2; cat again.token")))
 	wait.Within(t, "the host to take a new token", timeout, func() bool {
 		return s.Exec(t, "db1", "pim-hostd", "enrol", "/root/token", "--key-type", "ecdsa").Code == 0
 	})

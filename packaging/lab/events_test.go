@@ -121,7 +121,7 @@ func (s fullLab) concurrentRuns(t *testing.T) {
 	if len(holder["alice"]) != 1 || len(holder["erin"]) != 1 || maps.Equal(holder["alice"], holder["erin"]) {
 		t.Errorf("reported under %v", holder)
 	}
-	s.pim(t, "erin", "return", erins).Ended(t)
+	s.pim(t, "erin", "cancel", erins).Ended(t)
 }
 
 func (s fullLab) refusedBySudo(t *testing.T) {

@@ -58,7 +58,7 @@ func TestForgedRecordings(t *testing.T) {
 	shell.Type(t, "exit")
 	shell.Wait(t, timeout).Want(t, 0)
 	s.ssh(t, "alice", "root@db1", "echo secret-command").Want(t, 0)
-	s.pim(t, "alice", "return", s.grant).Ended(t)
+	s.pim(t, "alice", "cancel", s.grant).Ended(t)
 	s.awaitPlayed(t, s.grant, 0, verifiedVerdict+"2 recordings")
 	s.KillMachine(t, "db1") // a late report would make the forger's record shorter than the broker's
 	s.steal(t)
@@ -208,7 +208,7 @@ func (s *stolenBroker) readsNothing(t *testing.T) {
 // invention is the forged terminal output that the attacker wants frank, the auditor, to see.
 const invention = "alice-did-nothing"
 
-// wantForgeryReported serves frank a copy of the broker's data that forge has altered. `pim-ssh play` must exit with
+// wantForgeryReported serves frank a copy of the broker's data that forge has altered. `pim-ssh audit play` must exit with
 // code, print an error that matches pattern, and show none of the forged output.
 func (s *stolenBroker) wantForgeryReported(t *testing.T, code int, pattern string, forge func(*forger.View)) {
 	t.Helper()
@@ -225,7 +225,7 @@ func (s *stolenBroker) wantForgeryReported(t *testing.T, code int, pattern strin
 		}
 	}
 	s.front.Show(t, view)
-	got := s.As(t, "frank", "env", "PIM_SSH_BROKER="+labtest.Gateway+":7443", "pim-ssh", "play", s.grant, "--identity", "recordings.key")
+	got := s.As(t, "frank", "env", "PIM_SSH_BROKER="+labtest.Gateway+":7443", "pim-ssh", "audit", "play", s.grant, "--identity", "recordings.key")
 	if got.Code != code || !regexp.MustCompile(pattern).MatchString(got.Err) || strings.Contains(got.Out, invention) {
 		t.Errorf("exit code %d; want %d and %q:\n%s%s", got.Code, code, pattern, got.Out, got.Err)
 	}

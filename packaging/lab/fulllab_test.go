@@ -52,7 +52,7 @@ func (s fullLab) grant(t testing.TB, user, target, length string, by ...string) 
 	id := s.ask(t, user, target, length)
 	s.approve(t, id, by...)
 	id = grantOf(id)
-	s.pim(t, user, "cert", id).Want(t, 0)
+	s.pim(t, user, "access", "cert", id).Want(t, 0)
 	return id
 }
 
@@ -98,14 +98,14 @@ func (s fullLab) malloryTries(t *testing.T, id string) {
 	s.wantNoAccess(t, "mallory", "db1", "postgres")
 	for _, try := range [][]string{
 		{"request", "db-admin@db1", "--why", "mine"}, {"show", id}, {"approve", "--yes", id}, {"deny", "--yes", id},
-		{"cert", grantOf(id)},
-		{"ssh", "postgres@db1", "id"},
+		{"access", "cert", grantOf(id)},
+		{"access", "ssh", "postgres@db1", "id"},
 	} {
 		if got := s.pim(t, "mallory", try...); got.Code != 4 || strings.Contains(got.Out, "alice") {
 			t.Errorf("mallory's pim-ssh %v: exit code %d, want 4\n%s%s", try, got.Code, got.Out, got.Err)
 		}
 	}
-	for _, how := range [][]string{{"withdraw", id}, {"return", grantOf(id)}, {"revoke", grantOf(id)}} {
+	for _, how := range [][]string{{"cancel", id}, {"cancel", grantOf(id)}, {"revoke", grantOf(id)}} {
 		s.pim(t, "mallory", how...).Refused(t)
 	}
 	if got := s.pim(t, "mallory", "inbox", "-o", "json").Want(t, 0); got.Out != "" {
@@ -128,11 +128,11 @@ func (s fullLab) revise(t testing.TB, changes ...string) {
 	var signed labtest.Result
 	// retry, because a host that has just booted has not yet reported which policy versions it supports.
 	wait.Poll(time.Minute, func() bool {
-		signed = s.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "-o", "next")
+		signed = s.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "--out", "next")
 		return signed.Code == 0 || !strings.Contains(signed.Err, "cannot tell whether")
 	})
 	signed.Want(t, 0)
-	s.pim(t, "dave", "policy", "apply", "next").Want(t, 0)
+	s.pim(t, "dave", "policy", "propose", "next").Want(t, 0)
 }
 
 // showJSON returns the decoded output of `pim-ssh show -o json` for a request or grant.
@@ -276,7 +276,7 @@ func (s fullLab) unixGroup(t *testing.T) {
 	if got := s.ssh(t, "erin", "erin@web1", "id -Gn").Want(t, 0); strings.Contains(got.Out, "www-data") {
 		t.Errorf("erin has %s", got.Out)
 	}
-	s.pim(t, "alice", "return", grant).Ended(t)
+	s.pim(t, "alice", "cancel", grant).Ended(t)
 	wait.Within(t, "alice out of www-data", timeout, func() bool {
 		return !has() && s.ssh(t, "alice", "alice@web1", "true").Code == 0
 	})

@@ -79,7 +79,7 @@ func (r *guideReader) followDailyGuides(t *testing.T, debs map[string]string) {
 	// These guides also have users who join with the signed policy file, and sign with whatever is in their ssh-agent.
 	r.pim(t, "dave", "policy", "chain", "--out", "chain").Want(t, 0)
 	r.carry(t, "chain", "alice$")
-	r.pim(t, "alice", "account", "join", "chain").Want(t, 0)
+	r.pim(t, "alice", "login", "--no-sso", "chain").Want(t, 0)
 
 	r.followGuide(t, "use/request-access.md", guideChecks{
 		"Use ssh and sudo": r.wantRestartOfPostgres,

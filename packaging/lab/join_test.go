@@ -47,10 +47,10 @@ func TestHostsJoinWithLines(t *testing.T) {
 	}
 	s.Put(t, "desk", "/srv/policy.yaml", 0o644, fmt.Appendf(nil, joinPolicy, dave("cat .ssh/id_ed25519.pub"),
 		s.Exec(t, "b1", "pim-brokerd", "init", "--name", "b1", "--address", "b1:7443").Want(t, 0).Out))
-	dave("cp /srv/policy.yaml .; pim-ssh policy sign policy.yaml --first --yes -o chain")
+	dave("cp /srv/policy.yaml .; pim-ssh policy sign policy.yaml --first --yes --out chain")
 	s.Put(t, "b1", "/root/chain", 0o644, s.Get(t, "desk", "/home/dave/chain"))
 	root("b1", "pim-brokerd bootstrap /root/chain --start", 0)
-	join := dave("pim-ssh account join chain --setup >&2; pim-ssh host add db1")
+	join := dave("pim-ssh login --no-sso chain --setup >&2; pim-ssh host add db1")
 
 	// A machine that cannot enforce does not use up the line.
 	root("db1", "echo 'NoSuchKeyword yes' >/etc/ssh/sshd_config.d/broken.conf; "+join+" --enforce", 1, "nothing was changed")

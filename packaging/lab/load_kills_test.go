@@ -94,7 +94,7 @@ func (c *load) killLeaders(t testing.TB, draw *mathrand.Rand, times int) (took [
 func (s fullLab) repeatCommands(t *testing.T, user string) (done func() int) {
 	t.Helper()
 	const line = `n=400; while [ ! -e /tmp/enough ]; do n=$((n+1)); sleep 0.3
-  id=$(pim-ssh request web-deploy@web1 --for ${n}s --why load --no-wait --quiet) && echo asked && pim-ssh return "g-${id#r-}" --no-wait --quiet >/dev/null && echo returned || echo failed $?
+  id=$(pim-ssh request web-deploy@web1 --for ${n}s --why load --no-wait --quiet) && echo asked && pim-ssh cancel "g-${id#r-}" --no-wait --quiet >/dev/null && echo returned || echo failed $?
 done`
 	typing := s.BeginLab(t, "as", user, "--", "sh", "-c", line)
 	typing.Expect(t, "returned", time.Minute)

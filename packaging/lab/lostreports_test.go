@@ -33,7 +33,7 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 		entries.awaitBreakglassSession(t, id, func(e shownBreakglassSession) bool { return e.How == "break-glass" && e.Over != "" })
 		session, _, _ := strings.Cut(id, "@")
 		wait.Within(t, "an alert about "+id, time.Minute, func() bool { return strings.Contains(alerts(), session) })
-		s.pim(t, "frank", "review", id, "--why", "expected").Want(t, 0)
+		s.pim(t, "frank", "access", "review", id, "--why", "expected").Want(t, 0)
 	}
 
 	root(stop + `mount -t tmpfs -o size=16m,mode=755 small /mnt; cp -a /var/lib/pim-ssh/. /mnt; mount --bind /mnt /var/lib/pim-ssh
@@ -76,7 +76,7 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 		return s.Exec(t, host, "test", "-e", "/var/lib/pim-ssh/host/removal.json").Code == 0
 	})
 	breakGlass()
-	s.pim(t, "dave", "host", "token", host, "--label", "tier=db", "--address", host, "-o", "/tmp/db1.token").Want(t, 0)
+	s.pim(t, "dave", "host", "token", host, "--label", "tier=db", "--address", host, "--out", "/tmp/db1.token").Want(t, 0)
 	s.Put(t, host, "/root/db1.token", 0o600, s.Get(t, "desk", "/tmp/db1.token"))
 	root("systemctl restart pim-hostd; pim-hostd enrol /root/db1.token; systemctl restart pim-hostd")
 	review("e-2@" + host)

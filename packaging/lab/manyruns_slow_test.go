@@ -56,7 +56,7 @@ func (s fullLab) endAheadOfRuns(t *testing.T) {
 	folders := 0
 	if !wait.Poll(time.Minute, func() bool { // a broker signs its checkpoint a moment after it logs the second end
 		folders++
-		said = s.pim(t, "frank", "evidence", grant, "-o", fmt.Sprint("cut-off-", folders)).Answered(t).Err
+		said = s.pim(t, "frank", "audit", "evidence", grant, "--out", fmt.Sprint("cut-off-", folders)).Answered(t).Err
 		return !strings.Contains(said, "may arrive")
 	}) {
 		t.Errorf("evidence still warns:\n%s", said)

@@ -39,18 +39,18 @@ func TestPrometheusAndTheJournal(t *testing.T) {
 	s.await(t, `count(count_over_time(pim_process_open_fds[1m]) > 1) == 5`)
 	grant := s.grant(t, "alice", "root@db1", "1h", "bob", "carol")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n true")
-	s.pim(t, "dave", "key", "block", "mallory", "--why", "an alert").Want(t, 0)
+	s.pim(t, "dave", "block", "mallory", "--why", "an alert").Want(t, 0)
 	for _, query := range []string{`sum(pim_broker_leader) == 1`, `min(pim_broker_grants_active) == 1`,
 		`sum(pim_host_grants_open) == 1`, `sum(pim_host_sessions_total) > 0`, `sum(pim_broker_hosts_connected) == 2`,
 		`ALERTS{alertname="PimNotifyFailing"}`} {
 		s.await(t, query)
 	}
 	s.checkShippedFiles(t)
-	if got := s.pim(t, "dave", "notify", "status").Out; !strings.Contains(got, "connection refused") {
+	if got := s.pim(t, "dave", "alerts", "notify", "status").Out; !strings.Contains(got, "connection refused") {
 		t.Errorf("the URL of the systemd credential was not tried:\n%s", got)
 	}
 
-	s.pim(t, "alice", "return", grant).Ended(t)
+	s.pim(t, "alice", "cancel", grant).Ended(t)
 	for machine, story := range map[string]string{
 		"b2":  "alice requests root.*bob approved.*carol approved.*alice may use root.*ends the grant early.*db1 ended",
 		"db1": "grant open.*session opened.*sudo ran",

@@ -27,7 +27,7 @@ func TestMoshIsAGapOrIsEnded(t *testing.T) {
 		shell.Expect(t, ":~#", timeout)
 		s.awaitPlayed(t, id, 1, gap)
 		prints(t, shell, "still")
-		s.pim(t, "alice", "return", id).Ended(t)
+		s.pim(t, "alice", "cancel", id).Ended(t)
 		wait.Within(t, "mosh-server to end with the grant", timeout, func() bool { return isGone(t) })
 		s.awaitPlayed(t, id, 1, gap)
 	})

@@ -212,7 +212,7 @@ func (s commandLab) nothingElse(t *testing.T) {
 
 	// Neither plain ssh nor the ssh-agent has the certificate.
 	s.ssh(t, "alice", "postgres@db1", counted("other")).Want(t, 255)
-	s.pim(t, "alice", "cert", grant).Refused(t)
+	s.pim(t, "alice", "access", "cert", grant).Refused(t)
 	if got := s.desk(t, "ssh-add -L"); strings.Contains(got.Out, "-cert-") {
 		t.Errorf("the ssh-agent has a certificate:\n%s", got.Out)
 	}

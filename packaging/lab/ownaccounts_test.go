@@ -33,7 +33,7 @@ func (s ownLab) story(t *testing.T) {
 		"! ls -d /etc/ssh/pim-ssh-own-keys /etc/pim-ssh-accounts 2>/dev/null | grep .").Want(t, 0)
 	s.Exec(t, "desk", "sh", "-c", "ssh-keygen -qN '' -t ed25519 -f "+oldKey+" && chmod 644 "+oldKey).Want(t, 0)
 	for _, user := range []string{"alice", "erin", "gwen"} {
-		s.pim(t, user, "setup").Want(t, 0)
+		s.pim(t, user, "login", "--setup", "--no-sso").Want(t, 0)
 	}
 	s.revise(t, "\nroles:\n", "\nroles:\n"+ownRoles)
 	s.awaitRoot(t, "grep -qF 'Match User *' /etc/ssh/sshd_config.d/00-pim-ssh.conf && pim-hostd doctor --holes")
@@ -121,7 +121,7 @@ func (s ownLab) opens(t *testing.T) {
 	wait.Within(t, "sudo of another grant works in the login", timeout, func() bool {
 		return s.ssh(t, "alice", "db1", "sudo -n -u postgres id -un").Out == "postgres\n"
 	})
-	s.pim(t, "alice", "return", other).Ended(t)
+	s.pim(t, "alice", "cancel", other).Ended(t)
 
 	short := s.ask(t, "gwen", "look@db1", "25s")
 	s.approve(t, short, "bob")
@@ -136,7 +136,7 @@ func (s ownLab) opens(t *testing.T) {
 	s.wantUsualLogin(t, "alice")
 	wait.Within(t, "gwen's job ends with her window", time.Minute, func() bool { return len(s.running(t, "db1", "sleep 7961")) == 0 })
 	s.Start(t, "db1")
-	s.pim(t, "alice", "return", grantOf(request)).Ended(t)
+	s.pim(t, "alice", "cancel", grantOf(request)).Ended(t)
 }
 
 func (s ownLab) makes(t *testing.T) {
@@ -147,7 +147,7 @@ func (s ownLab) makes(t *testing.T) {
 	// The new account must not count as a change left behind.
 	s.root(t, "pim-hostd surface | grep -oE '/etc/g?(passwd|shadow|group):erin'").Want(t, 1)
 	s.authorize(t, "erin", string(s.Get(t, "desk", oldKey+".pub")))
-	s.pim(t, "erin", "return", grant).Ended(t)
+	s.pim(t, "erin", "cancel", grant).Ended(t)
 	s.sshWith(t, "erin", oldKey, "erin").Refused(t)
 	s.root(t, "loginctl enable-linger erin; systemctl start user@$(id -u erin).service").Refused(t)
 	s.root(t, "journalctl -q | grep -F '(systemd-user:account): refused erin: this account was created by pim-ssh'").Want(t, 0)
@@ -164,7 +164,7 @@ func (s ownLab) makes(t *testing.T) {
 	if again := s.ssh(t, "erin", "db1", "cat notes && id -u").Want(t, 0).Out; again != uid {
 		t.Errorf("erin has uid %s, and had %s", again, uid)
 	}
-	s.pim(t, "erin", "return", grant).Ended(t)
+	s.pim(t, "erin", "cancel", grant).Ended(t)
 }
 
 func (s ownLab) takesListedKeys(t *testing.T) {

@@ -23,7 +23,7 @@ const pageMachine = "web1"
 func TestApproversAnswerInABrowser(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
-	s.pim(t, "alice", "setup").Want(t, 0)
+	s.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0)
 	web := s.startWeb(t, "bob")
 	terminal := web.Session
 	address := web.address
@@ -41,7 +41,7 @@ func TestApproversAnswerInABrowser(t *testing.T) {
 		s.wantNoAccess(t, "alice", "db1", "postgres")
 		terminal.Type(t, "y")
 		tab.Wait(`document.querySelector("#done")`)
-		s.pim(t, "alice", "cert", grantOf(id)).Want(t, 0)
+		s.pim(t, "alice", "access", "cert", grantOf(id)).Want(t, 0)
 		s.awaitPostgres(t, "alice")
 	})
 
@@ -83,8 +83,8 @@ func TestApproversAnswerInABrowser(t *testing.T) {
 		s.wantNoAccess(t, "erin", "db1", "postgres")
 		phone.Click("[value=approve]")
 		phone.WaitText("erin has access until")
-		s.pim(t, "erin", "setup").Want(t, 0)
-		s.pim(t, "erin", "cert", grantOf(id)).Want(t, 0)
+		s.pim(t, "erin", "login", "--setup", "--no-sso").Want(t, 0)
+		s.pim(t, "erin", "access", "cert", grantOf(id)).Want(t, 0)
 		s.awaitPostgres(t, "erin")
 		s.wantOpenSSHAccepts(t, id, passkey)
 
@@ -130,10 +130,10 @@ func (s fullLab) startPage(t *testing.T, address string) {
 	s.awaitJournal(t, pageMachine, "pim-ssh-page", "msg=serving")
 }
 
-// enrolPasskey runs pim-ssh passkey add as a user, opens its link on the phone, and returns the new key.
+// enrolPasskey runs pim-ssh account passkey add as a user, opens its link on the phone, and returns the new key.
 func (s fullLab) enrolPasskey(t *testing.T, user string, phone *browsertest.Tab) string {
 	phone.Authenticator()
-	add := s.Begin(t, user, "env", "SSL_CERT_FILE=/srv/page.crt", "pim-ssh", "passkey", "add")
+	add := s.Begin(t, user, "env", "SSL_CERT_FILE=/srv/page.crt", "pim-ssh", "account", "passkey", "add")
 	var link []string
 	if !wait.Poll(timeout, func() bool {
 		link = regexp.MustCompile(`(https://\S+/enrol/[\w-]+)\s`).FindStringSubmatch(add.Output())

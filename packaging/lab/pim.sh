@@ -94,7 +94,7 @@ set_up_pim() {
   [ -d "$STATE/machines/b1" ] || return 0
   fill_policy >"$STATE/policy"
   put desk dave policy.yaml <"$STATE/policy"
-  as dave pim-ssh policy sign policy.yaml --first --yes -o chain
+  as dave pim-ssh policy sign policy.yaml --first --yes --out chain
   as dave cat chain >"$STATE/chain"
 
   while read -r machine; do
@@ -108,7 +108,7 @@ set_up_pim() {
   on desk install -m 644 /dev/stdin /srv/chain <"$STATE/chain"
   ! has_directory || users+=("${DIRECTORY_USERS[@]}")
   for user in "${users[@]}"; do
-    as "$user" pim-ssh join --quiet /srv/chain &
+    as "$user" pim-ssh login --no-sso --quiet /srv/chain &
     jobs+=($!)
   done
   await_jobs "${jobs[@]}"
@@ -145,7 +145,7 @@ set_up_broker() {
 set_up_host() {
   local label
   label=$(tier_of "$1")
-  as dave pim-ssh host token "$1" ${label:+--label "tier=$label"} --address "$(address_of "$1")" -o "$1.token"
+  as dave pim-ssh host token "$1" ${label:+--label "tier=$label"} --address "$(address_of "$1")" --out "$1.token"
   as dave cat "$1.token" | put "$1" root "$1.token"
   on "$1" pim-hostd enrol "$1.token"
   on "$1" systemctl --quiet enable --now pim-hostd.socket pim-hostd.service

@@ -126,7 +126,7 @@ func (s platformLab) story(t *testing.T) {
 	s.wantNoAccess(t, "mallory", "db1", "root")
 	s.root(t, "rm /etc/sudoers.d/mallory")
 	s.wantNoAccess(t, "alice", "db1", "postgres")
-	s.pim(t, "alice", "setup").Want(t, 0)
+	s.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0)
 	// From here on, alice has the host's keys only from pim-ssh.
 	s.As(t, "alice", "sh", "-ec", `printf 'Host *\nGlobalKnownHostsFile /dev/null\n' >>.ssh/config`).Want(t, 0)
 
@@ -150,7 +150,7 @@ func (s platformLab) story(t *testing.T) {
 	s.KillMachine(t, "db1")
 	s.Start(t, "db1")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	s.awaitSuccess(t, "db1", "alice", "! sudo -n -u postgres true")
 	s.awaitOutput(t, "ready", "dave", "host", "list")
 	s.root(t, "pim-hostd doctor")
@@ -173,7 +173,7 @@ func (s platformLab) upgrade(t *testing.T) {
 	s.wantNoAccess(t, "erin", "db1", "root")
 	s.awaitRunning(t, "db1", "sleep 7503")
 	s.awaitRunning(t, "db1", "sleep 7504")
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	s.awaitGone(t, "sleep 7503")
 	s.awaitGone(t, "sleep 7504")
 }

@@ -35,8 +35,8 @@ func TestAStoppedRevisionNeverOpensAHost(t *testing.T) {
 		s.ssh(t, "mallory", "deploy@web1", "true").Want(t, 255)
 	}
 
-	s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "/tmp/stolen").Want(t, 0)
-	s.pim(t, "dave", "policy", "apply", "/tmp/stolen").Want(t, 0)
+	s.pim(t, "dave", "policy", "sign", "policy.yaml", "--out", "/tmp/stolen").Want(t, 0)
+	s.pim(t, "dave", "policy", "propose", "/tmp/stolen").Want(t, 0)
 	due := time.Now().Add(delay)
 	if said := s.pim(t, "carol", "status").Want(t, 0).Err; !strings.Contains(said, "to stop it: pim-ssh policy stop") {
 		t.Errorf("carol's pim-ssh status says\n%s", said)
@@ -45,7 +45,7 @@ func TestAStoppedRevisionNeverOpensAHost(t *testing.T) {
 	s.pim(t, "carol", "policy", "stop", "--yes").Want(t, 0)
 	s.awaitPolicy(t, "web1", "revision=2")
 	wait.Within(t, "the end of the delay", 2*delay, func() bool { return time.Since(due) > 5*time.Second })
-	s.pim(t, "dave", "policy", "apply", "/tmp/stolen").Want(t, 3)
+	s.pim(t, "dave", "policy", "propose", "/tmp/stolen").Want(t, 3)
 	wantKeptOut()
 
 	s.Cut(t, "web1")

@@ -59,7 +59,7 @@ func (s fullLab) raceStewards(t *testing.T, rounds int) {
 	lost := 0
 	for round := range rounds {
 		addGroup := func(steward string) labtest.Result {
-			return s.pim(t, steward, "policy", "set", fmt.Sprintf("groups.race-%s-%d=[mallory]", steward, round), "--yes")
+			return s.pim(t, steward, "policy", "edit", fmt.Sprintf("groups.race-%s-%d=[mallory]", steward, round), "--yes")
 		}
 		results := make([]labtest.Result, len(stewards))
 		var both sync.WaitGroup

@@ -55,7 +55,7 @@ func TestPools(t *testing.T) {
 	parallelFirst(t)
 	s := upCloud(t)
 	s.setUpDeployment(t)
-	s.As(t, "alice", "pim-ssh", "setup").Want(t, 0)
+	s.As(t, "alice", "pim-ssh", "login", "--setup", "--no-sso").Want(t, 0)
 	asked := s.As(t, "alice", "pim-ssh", "request", "web-admin@tier=web", "--for", "1h", "--why", "scale-out", "--no-wait").Want(t, 0)
 	s.As(t, "bob", "pim-ssh", "approve", "--yes", strings.TrimSpace(asked.Out)).Want(t, 0)
 	for machine := range cloudHosts {
@@ -128,7 +128,7 @@ func TestPools(t *testing.T) {
 		}
 	})
 	t.Run("a revision that removes a pool ends its grants", func(t *testing.T) {
-		s.As(t, "dave", "sh", "-ec", `sed -i '/^  web: /d' policy.yaml; pim-ssh policy sign policy.yaml --yes; pim-ssh policy apply policy.chain`).Want(t, 0)
+		s.As(t, "dave", "sh", "-ec", `sed -i '/^  web: /d' policy.yaml; pim-ssh policy sign policy.yaml --yes; pim-ssh policy propose policy.chain`).Want(t, 0)
 		s.awaitHosts(t, "app-h4")
 		session.Wait(t, time.Minute)
 		s.Exec(t, "web1", "test", "-e", "/var/lib/pim-ssh/enforcing/postgres").Want(t, 0)
@@ -178,20 +178,20 @@ func (s *cloudLab) setUpDeployment(t *testing.T) {
 	}
 	first += s.Exec(t, "b1", "pim-brokerd", "init", "--name", "b1", "--address", "b1:7443").Want(t, 0).Out
 	s.Put(t, "desk", "/srv/first.yaml", 0o644, []byte(first))
-	s.As(t, "dave", "sh", "-ec", `ssh-keygen -q -t ed25519 -N '' -f pool.key; pim-ssh policy sign /srv/first.yaml --first -o chain`).Want(t, 0)
+	s.As(t, "dave", "sh", "-ec", `ssh-keygen -q -t ed25519 -N '' -f pool.key; pim-ssh policy sign /srv/first.yaml --first --out chain`).Want(t, 0)
 	chain := s.Get(t, "desk", "/home/dave/chain")
 	s.Put(t, "desk", "/srv/chain", 0o644, chain)
 	s.Put(t, "b1", "/root/chain", 0o644, chain)
 	s.Exec(t, "b1", "pim-brokerd", "bootstrap", "/root/chain", "--start").Want(t, 0)
 	for _, user := range people {
-		s.As(t, user, "pim-ssh", "join", "--quiet", "/srv/chain").Want(t, 0)
+		s.As(t, user, "pim-ssh", "login", "--no-sso", "--quiet", "/srv/chain").Want(t, 0)
 	}
 	for machine := range cloudHosts {
 		s.prepare(t, machine, chain, s.Get(t, "desk", "/home/dave/pool.key"))
 	}
 	s.Put(t, "desk", "/srv/second.yaml", 0o644, fmt.Appendf([]byte(first), cloudPolicy, s.cloud.URL, s.cloud.KeysURL, s.cloud.CA,
 		s.github.URL, s.github.KeysURL, s.github.CA, strings.TrimSpace(string(s.Get(t, "desk", "/home/dave/pool.key.pub")))))
-	s.As(t, "dave", "sh", "-ec", `cp /srv/second.yaml policy.yaml; pim-ssh policy sign policy.yaml --yes; pim-ssh policy apply policy.chain`).Want(t, 0)
+	s.As(t, "dave", "sh", "-ec", `cp /srv/second.yaml policy.yaml; pim-ssh policy sign policy.yaml --yes; pim-ssh policy propose policy.chain`).Want(t, 0)
 }
 
 // cloudConfig limits cloud-init to the local seed files, and turns off the steps that do not work in a container.
@@ -279,9 +279,9 @@ func (s *cloudLab) events(t *testing.T) string {
 // deploy runs a CI job on desk that deploys to every pool host. The job's account has no key, and has not joined the
 // deployment.
 func (s *cloudLab) deploy(t *testing.T) {
-	job := `pim-ssh pipeline release@tier=web --chain /srv/chain --why "deploy 5a5a"
+	job := `pim-ssh access pipeline release@tier=web --chain /srv/chain --why "deploy 5a5a"
 		for host in "$@"; do echo 5a5a | ssh "deploy@$host" 'cat >release'; done
-		pim-ssh logout`
+		pim-ssh account logout`
 	command := slices.Concat([]string{"env"}, s.github.Job(nil), []string{"sh", "-ec", job, "job"})
 	for _, name := range cloudHosts {
 		command = append(command, name)

@@ -62,7 +62,7 @@ func (r *guideReader) followOnVM(t *testing.T, name, login string, more []func(*
 		},
 		"4. Log in": func(t *testing.T, follow func()) {
 			follow()
-			r.pim(t, "dave", "ssh", "root@"+name, "true").Want(t, 0)
+			r.pim(t, "dave", "access", "ssh", "root@"+name, "true").Want(t, 0)
 			r.As(t, "dave", "ssh", "-l", "root", strings.TrimPrefix(login, "admin@"), "true").Want(t, 0)
 			r.As(t, "dave", "ssh", login, "true").Want(t, 0)
 			r.As(t, "dave", "ssh", "root@"+name, "sudo -n true").Want(t, 0) // root can paste commands with sudo, too

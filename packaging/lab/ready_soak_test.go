@@ -37,11 +37,11 @@ func (p probedHost) loginAfterAnOutage(t *testing.T) {
 		return p.Exec(t, p.host, "find", hostAgentDir+"/heard", "-not", "-newermt", "-25 seconds").Out != ""
 	})
 	p.Start(t, "b1")
-	wait.Within(t, "the broker", timeout, func() bool { return p.pim(t, "dave", "whoami").Code == 0 })
+	wait.Within(t, "the broker", timeout, func() bool { return p.pim(t, "dave", "account", "whoami").Code == 0 })
 	grant, said := p.request(t)
 	t.Logf("request said: %s", said)
 	p.try(t, "logins").Want(t, 0)
-	p.pim(t, p.user, "return", grant).Ended(t)
+	p.pim(t, p.user, "cancel", grant).Ended(t)
 }
 
 // endBehindSudoRuns queues more sudo reports than brokers accept in a minute. It checks that the host confirms a

@@ -236,7 +236,7 @@ func (p probedHost) wantWorking(t *testing.T) {
 		t.Errorf("request says: %s", said)
 	}
 	p.wantAgreement(t, line, grant, false)
-	p.pim(t, p.user, "return", grant, "--no-wait").Want(t, 0)
+	p.pim(t, p.user, "cancel", grant, "--no-wait").Want(t, 0)
 }
 
 func (p probedHost) breakInTurn(t *testing.T, all []breakage) {
@@ -276,7 +276,7 @@ func (p probedHost) breakAndRepair(t *testing.T, b breakage) {
 		}
 	}
 	p.wantAgreement(t, line, grant, b.deaf)
-	p.pim(t, p.user, "return", grant, "--no-wait").Want(t, 0)
+	p.pim(t, p.user, "cancel", grant, "--no-wait").Want(t, 0)
 	if b.cut {
 		p.Heal(t, p.host)
 		p.Heal(t, "b1")
@@ -337,7 +337,7 @@ func (s fullLab) usedToken(t *testing.T) {
 		strings.Contains(said, "rm -r") {
 		t.Errorf("the doctor says\n%s", said)
 	}
-	s.pim(t, "dave", "host", "token", "web2", "--label", "tier=web", "--address", "10.77.0.22", "-o",
+	s.pim(t, "dave", "host", "token", "web2", "--label", "tier=web", "--address", "10.77.0.22", "--out",
 		"web2.token").Want(t, 0)
 	enrol("", "web2.token")
 	probedHost{s, "web2", "erin"}.awaitReady(t)

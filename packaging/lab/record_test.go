@@ -36,7 +36,7 @@ func TestRecord(t *testing.T) {
 	t.Run("what sudo refused", s.refusedBySudo)
 	t.Run("what ran while the host was cut off", s.runsWhileCutOff)
 	t.Run("what root withheld", s.withheldReports)
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	t.Run("what a window left behind, and what is privileged without one", s.changesLeftBehind)
 	t.Run("a host without contact is stale", func(t *testing.T) {
 		listed := regexp.MustCompile(`(?m)^db1 .* fresh .*\n(.*\n)*web1 .* stale: `)

@@ -64,7 +64,7 @@ func TestRecordedSudoKeepsItsStreams(t *testing.T) {
 		var played labtest.Result
 		missing := func(word string) bool { return !strings.Contains(played.Out, word) }
 		if !wait.Poll(time.Minute, func() bool {
-			played = s.pim(t, "frank", "play", grant, "--identity", "recordings.key", "--text")
+			played = s.pim(t, "frank", "audit", "play", grant, "--identity", "recordings.key", "--text")
 			return played.Code == 0 && !slices.ContainsFunc(words, missing)
 		}) || !missing("hunter2") {
 			t.Errorf("%s: play exits with %d, lacks %q or shows the password:\n%.2000s", host, played.Code,

@@ -109,7 +109,7 @@ func (s fullLab) recordedWhileCutOff(t *testing.T) {
 		t.Errorf("while the host is cut off, play says:\n%s%s", got.Out, got.Err)
 	}
 	s.Heal(t, "db1")
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n", verifiedVerdict+"2 recordings")
 }
 
@@ -124,10 +124,10 @@ func (s fullLab) outlivesItsRecorder(t *testing.T) {
 	s.ssh(t, "alice", "root@db1", "tmux new -d sleep 7821").Want(t, 0)
 	s.awaitPlayed(t, id, 1, terminal+"sleep, tmux")
 	await("sleep 7821", 1)
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 
 	id = s.grant(t, "erin", "strict@db1", "10m", "bob")
-	defer s.pim(t, "erin", "return", id)
+	defer s.pim(t, "erin", "cancel", id)
 	s.awaitSuccess(t, "db1", "erin", "sudo -n true")
 	shell := s.Begin(t, "erin", "ssh", "-t", "-o", "BatchMode=yes", "root@db1")
 	shell.Expect(t, ":~# ", timeout)
@@ -161,8 +161,8 @@ func (s fullLab) recordedSudoInAnotherGrantsLogin(t *testing.T) {
 	if !strings.Contains(got.Out, "/pim-"+login) {
 		t.Errorf("the run is not in the unit of %s:\n%s", login, got.Out)
 	}
-	s.pim(t, "alice", "return", login).Ended(t)
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", login).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	s.awaitPlayed(t, id, 0, "| inner-42\n", verifiedVerdict+"1 recording")
 	if found := s.play(t, "--search", "inner-42", "--since", "1h", "--host", "web1"); !strings.Contains(found.Out, "alice on web1 as root") {
 		t.Errorf("the search says:\n%s%s", found.Out, found.Err)
@@ -178,9 +178,9 @@ func (s fullLab) recordedUntilPowerFails(t *testing.T) {
 	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n")
 	s.KillMachine(t, "db1")
 	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n", "not finished")
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	later := s.grant(t, "alice", "recorded@db1", "10m", "bob")
-	defer s.pim(t, "alice", "return", later)
+	defer s.pim(t, "alice", "cancel", later)
 	s.Start(t, "db1")
 	wait.Within(t, "the command of sudo -i under its own grant, and not the later one", timeout, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "show", id).Out, "sudo ran: /bin/bash")
@@ -230,7 +230,7 @@ func (s fullLab) recordedOnAFullDisk(t *testing.T) {
 	s.Exec(t, "db1", "rm", "/mnt/fill").Want(t, 0)
 	s.awaitSuccess(t, "db1", "erin", "sudo -n true")
 	s.ssh(t, "alice", "root@db1", "echo room-$((6*7))").Want(t, 0)
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	s.awaitPlayed(t, id, 1, "| room-42\n", "is full")
 }
 
@@ -281,7 +281,7 @@ func (s fullLab) recordedTools(t *testing.T) {
 	if out := s.withAlicesSSH(t, dir, `ansible all -i web1, -u alice -b -m shell -a 'echo become-$((6*7+$(id -u))); exit 7'`, 2); !strings.Contains(out, "rc=7") {
 		t.Errorf("ansible says:\n%s", out)
 	}
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	played := s.awaitPlayed(t, id, 0, "by-scp", "by-sftp", "rsync --server", "by-sudo", "git-receive-pack", "git-upload-pack",
 		"ansible-42", "become-42", verifiedVerdict)
 	if strings.Contains(played, "content-of-a-file") {

@@ -10,13 +10,13 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// play has frank run pim-ssh play with the key that decrypts recordings.
+// play has frank run pim-ssh audit play with the key that decrypts recordings.
 func (s fullLab) play(t testing.TB, args ...string) labtest.Result {
 	t.Helper()
-	return s.pim(t, "frank", append([]string{"play", "--identity", "recordings.key"}, args...)...)
+	return s.pim(t, "frank", append([]string{"audit", "play", "--identity", "recordings.key"}, args...)...)
 }
 
-// awaitPlayed repeats frank's `pim-ssh play` for a grant or break-glass session until it exits with code and prints all
+// awaitPlayed repeats frank's `pim-ssh audit play` for a grant or break-glass session until it exits with code and prints all
 // of words. For code 0, only words decide whether the verdict may be incomplete. It returns the stdout and stderr.
 func (s fullLab) awaitPlayed(t testing.TB, id string, code int, words ...string) string {
 	t.Helper()
@@ -75,7 +75,7 @@ func (s fullLab) recordedWork(t *testing.T) {
 	shell.Wait(t, timeout).Want(t, 3)
 	s.ssh(t, "alice", "root@db1", "echo command-$((6*7)); exit 4").Want(t, 4)
 	s.ExecAs(t, "db1", "alice", "sudo", "-n", "sh", "-c", "echo sudo-$((6*7)); exit 5").Want(t, 5)
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	s.awaitPlayed(t, id, 0, "| terminal-42\n", "| command-42\n", "| sudo-42\n", verifiedVerdict+"3 recordings")
-	s.pim(t, "alice", "play", id, "--list").Want(t, 3)
+	s.pim(t, "alice", "audit", "play", id, "--list").Want(t, 3)
 }

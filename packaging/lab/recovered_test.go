@@ -46,7 +46,7 @@ func (s fullLab) wantRecovered(t *testing.T, recovered time.Time) {
 	if got := s.ssh(t, "erin", "postgres@db1", "id -un").Want(t, 0); got.Out != "postgres\n" {
 		t.Errorf("ssh postgres@db1 gives %q", got.Out)
 	}
-	s.pim(t, "erin", "return", grant).Ended(t)
+	s.pim(t, "erin", "cancel", grant).Ended(t)
 	s.pim(t, "frank", "audit", "verify").Want(t, 0)
 	key, err := signtest.NewAgeIdentity()
 	if err != nil {

@@ -89,7 +89,7 @@ func (s *twoReleases) setUp(t *testing.T) {
 	}
 	s.root(t, "desk", "cp /etc/ssh/ssh_known_hosts /home/mallory/.ssh/known_hosts; rm /etc/ssh/ssh_known_hosts")
 	for _, user := range []string{"alice", "erin"} {
-		s.pim(t, user, "setup").Want(t, 0)
+		s.pim(t, user, "login", "--setup", "--no-sso").Want(t, 0)
 	}
 }
 
@@ -177,7 +177,7 @@ func (s *twoReleases) directory(t *testing.T) {
 			"sudo -n -u '"+sharedAccount+"' setsid -f sleep 7603 >/dev/null 2>&1")
 		s.awaitRunning(t, host, "sleep 7603")
 	}
-	s.pim(t, "dave", "key", "block", "gwen", "--why", "stolen").Want(t, 0)
+	s.pim(t, "dave", "block", "gwen", "--why", "stolen").Want(t, 0)
 	s.awaitGone(t, "sleep 7603")
 }
 

@@ -97,7 +97,7 @@ func (s fullLab) changesLeftBehind(t *testing.T) {
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
 	wait.Within(t, "the first check in the window", time.Minute, func() bool { return s.watched(t, quiet) })
 	s.ownWritesAndUpgrade(t)
-	s.pim(t, "alice", "return", quiet).Ended(t)
+	s.pim(t, "alice", "cancel", quiet).Ended(t)
 	s.awaitLeftoverScan(t, quiet)
 
 	loud := s.grant(t, "alice", "root@db1", "20m", "bob", "carol")
@@ -117,7 +117,7 @@ func (s fullLab) changesLeftBehind(t *testing.T) {
 	wait.Within(t, "all of it to be planted", time.Minute, func() bool {
 		return s.Exec(t, "db1", "test", "-e", "/run/planted").Code == 0
 	})
-	s.pim(t, "alice", "return", loud).Ended(t)
+	s.pim(t, "alice", "cancel", loud).Ended(t)
 	ended := time.Now()
 	got := s.awaitReport(t, "db1", "what was left", time.Minute, statement.ResidueFound, func(r statement.Report) bool {
 		return r.Grant == loud
@@ -140,7 +140,7 @@ func (s fullLab) changesLeftBehind(t *testing.T) {
 	if strings.Contains(all, unused) {
 		t.Errorf("a grant under which nothing ran is named:\n%s", all)
 	}
-	s.pim(t, "frank", "return", unused).Ended(t)
+	s.pim(t, "frank", "cancel", unused).Ended(t)
 	var alerts string
 	wait.Within(t, "an alert about frank's grant", time.Minute, func() bool {
 		alerts = s.pim(t, "frank", "alerts", "--all", "-o", "json").Out
@@ -198,12 +198,12 @@ func (s fullLab) watched(t *testing.T, grant string) bool {
 		".base").Code == 0
 }
 
-// standingPrivilege checks that the privileges left behind on db1 appear in the auditor's `pim-ssh standing`, and
+// standingPrivilege checks that the privileges left behind on db1 appear in the auditor's `pim-ssh audit standing`, and
 // disappear once they are removed.
 func (s fullLab) standingPrivilege(t *testing.T) {
 	t.Helper()
-	list := func(user string) string { return s.pim(t, user, "standing", "--host", "db1").Want(t, 0).Out }
-	s.pim(t, "alice", "standing", "--host", "db1").Refused(t)
+	list := func(user string) string { return s.pim(t, user, "audit", "standing", "--host", "db1").Want(t, 0).Out }
+	s.pim(t, "alice", "audit", "standing", "--host", "db1").Refused(t)
 	var out string
 	wait.Within(t, "the list to change", time.Minute, func() bool {
 		out = list("frank")
@@ -220,7 +220,7 @@ func (s fullLab) standingPrivilege(t *testing.T) {
 			t.Errorf("%s: want %s in the list", sentence, pattern)
 		}
 	}
-	s.pim(t, "frank", "standing", "--check").Want(t, 1)
+	s.pim(t, "frank", "audit", "standing", "--check").Want(t, 1)
 	s.root(t, "db1", "sed -i /^toor/d /etc/passwd /etc/shadow; rm /var/tmp/sh; systemctl restart pim-hostd")
 	wait.Within(t, "the list to change back", time.Minute, func() bool {
 		out = list("frank")

@@ -70,7 +70,7 @@ func (r *lostCluster) openSession(t *testing.T, marker string) {
 	id := strings.TrimSpace(r.pim(t, "alice", "request", "db-admin@db1", "--for", "30m", "--why", whyBackup,
 		"--no-wait", "--quiet").Want(t, 0).Out)
 	r.approve(t, id, "bob")
-	r.pim(t, "alice", "cert", grantOf(id)).Want(t, 0)
+	r.pim(t, "alice", "access", "cert", grantOf(id)).Want(t, 0)
 	wait.Within(t, "db1 to hear of the grant", time.Minute, func() bool {
 		return r.As(t, "alice", "ssh", "postgres@db1", "true").Code == 0
 	})
@@ -108,7 +108,7 @@ func (r *lostCluster) enterAtConsole(t *testing.T, entry string) {
 func (r *lostCluster) review(t *testing.T, entry string) {
 	t.Helper()
 	wait.Within(t, "the review of "+entry, time.Minute, func() bool {
-		return r.pim(t, "frank", "review", entry, "--why", "it was me").Code == 0
+		return r.pim(t, "frank", "access", "review", entry, "--why", "it was me").Code == 0
 	})
 }
 
@@ -132,7 +132,7 @@ func (r *lostCluster) backedUp(t *testing.T) {
 // enrolWeb1 enrols web1 with a new token.
 func (r *lostCluster) enrolWeb1(t *testing.T, expires string) {
 	t.Helper()
-	r.pim(t, "dave", "host", "token", "web1", "--label", "tier=web", "--expires", expires, "-o",
+	r.pim(t, "dave", "host", "token", "web1", "--label", "tier=web", "--expires", expires, "--out",
 		"/tmp/"+expires).Want(t, 0)
 	r.Put(t, "web1", "/root/web1.token", 0o600, r.Get(t, "desk", "/tmp/"+expires))
 	r.Exec(t, "web1", "sh", "-ec", "pim-hostd enrol /root/web1.token; systemctl restart pim-hostd").Want(t, 0)
@@ -174,7 +174,7 @@ func (r *lostCluster) sign(t *testing.T, code int, backup, to string, more ...st
 	r.Exec(t, "desk", "install", "-o", "dave", "-m", "600", "/root/custodians/c1", "/root/custodians/c3",
 		"/home/dave/").Want(t, 0)
 	words := []string{"cluster", "restore", backup, "--identity", ageKey, "--why", "fire in the machine room", "--yes",
-		"-o", to, "--custodian", "/home/dave/c1", "--custodian", "/home/dave/c3"}
+		"--out", to, "--custodian", "/home/dave/c1", "--custodian", "/home/dave/c3"}
 	return r.pim(t, "dave", append(words, more...)...).Want(t, code)
 }
 
@@ -299,7 +299,7 @@ func (r *lostCluster) oldDisk(t *testing.T) {
 		return strings.Contains(r.Journal(t, "b3", "pim-brokerd"),
 			"pim-brokerd quarantine, then pim-brokerd restore FILE")
 	})
-	r.pim(t, "alice", "whoami").Want(t, 0) // the other two brokers keep working
+	r.pim(t, "alice", "account", "whoami").Want(t, 0) // the other two brokers keep working
 	if len(r.running(t, "db1", "sleep 7002")) == 0 {
 		t.Error("the old broker ended a session of the new epoch")
 	}

@@ -30,7 +30,7 @@ func TestRevoke(t *testing.T) {
 // thorough checks.
 func (s fullLab) keyBlocked(t *testing.T) {
 	s.ssh(t, "mallory", "db1", "true").Want(t, 0)
-	s.pim(t, "dave", "key", "block", "mallory", "--why", "stolen").Want(t, 0)
+	s.pim(t, "dave", "block", "mallory", "--why", "stolen").Want(t, 0)
 	wait.Within(t, "db1 to refuse the key", time.Minute,
 		func() bool { return s.ssh(t, "mallory", "db1", "true").Code == 255 })
 	s.ssh(t, "erin", "db1", "true").Want(t, 0)
@@ -60,7 +60,7 @@ func (s fullLab) revoked(t *testing.T) {
 	if len(s.running(t, "db1", "sleep 7919")) == 0 {
 		t.Error("erin's session ended with alice's grant")
 	}
-	s.pim(t, "erin", "return", kept).Ended(t)
+	s.pim(t, "erin", "cancel", kept).Ended(t)
 }
 
 // openEscapes gives alice a grant on db1, starts all of revocationEscapes under it, and returns the grant's id.
@@ -103,10 +103,10 @@ var bothHosts = []string{"db1", "web1"}
 // returned checks that when both hosts have confirmed a returned grant, its sessions really have ended.
 func (s fullLab) returned(t *testing.T) {
 	id := s.onBoth(t)
-	s.pim(t, "erin", "return", id).Refused(t)
-	output := s.pim(t, "alice", "return", id).Want(t, 0).Err
+	s.pim(t, "erin", "cancel", id).Refused(t)
+	output := s.pim(t, "alice", "cancel", id).Want(t, 0).Err
 	if !regexp.MustCompile(`confirmed by every host \(db1, web1\); 4 open sessions ended`).MatchString(output) {
-		t.Errorf("return printed\n%s", output)
+		t.Errorf("cancel printed\n%s", output)
 	}
 	for _, host := range bothHosts {
 		if alive := s.running(t, host, "sleep 7981"); len(alive) > 0 {
@@ -150,11 +150,11 @@ func (s fullLab) endedByPolicy(t *testing.T) {
 		sshLine("postgres@db1", "trap '' TERM HUP; sleep 7941; true")...)...)
 	s.awaitRunning(t, "db1", "sleep 7941")
 	s.As(t, "dave", "sed", "-i", "s/engineers: .alice, erin./engineers: [alice]/", "policy.yaml").Want(t, 0)
-	output := s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "chain2").Want(t, 0).Err
+	output := s.pim(t, "dave", "policy", "sign", "policy.yaml", "--out", "chain2").Want(t, 0).Err
 	if !strings.Contains(output, "erin can no longer request db-admin") {
 		t.Errorf("the change in words:\n%s", output)
 	}
-	s.pim(t, "dave", "policy", "apply", "chain2").Want(t, 0)
+	s.pim(t, "dave", "policy", "propose", "chain2").Want(t, 0)
 	wait.Within(t, "her session gone", time.Minute, func() bool {
 		return len(s.running(t, "db1", "sleep 7941")) == 0
 	})

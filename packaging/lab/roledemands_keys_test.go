@@ -98,7 +98,7 @@ var (
 // enrolCodes enrols a user for TOTP. It returns the secret, the code that was used to enrol, and the recovery codes.
 func (a roleDemands) enrolCodes(t *testing.T, user string) (secret, first string, recovery []string) {
 	t.Helper()
-	s := a.Begin(t, user, "pim-ssh", "totp", "enrol")
+	s := a.Begin(t, user, "pim-ssh", "account", "totp", "enrol")
 	s.Expect(t, "the code that your app shows now", time.Minute)
 	found := otpauth.FindStringSubmatch(s.Output())
 	if found == nil {

@@ -86,7 +86,7 @@ func (a roleDemands) twoGroups(t *testing.T) {
 	a.approve(t, id, "gwen")
 	waiting.Wait(t, time.Minute).Want(t, 0)
 	a.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres id")
-	a.pim(t, "alice", "return", grantOf(id), "--no-wait").Want(t, 0)
+	a.pim(t, "alice", "cancel", grantOf(id), "--no-wait").Want(t, 0)
 }
 
 func (a roleDemands) scheduledStart(t *testing.T) {
@@ -115,7 +115,7 @@ func (a roleDemands) scheduledStart(t *testing.T) {
 		if early() {
 			return true
 		}
-		a.pim(t, "alice", "return", alices).Ended(t)
+		a.pim(t, "alice", "cancel", alices).Ended(t)
 		a.revise(t, "eligible: [alice] # of db-admin", "eligible: [engineers] # of db-admin")
 		return false
 	})
@@ -125,7 +125,7 @@ func (a roleDemands) scheduledStart(t *testing.T) {
 	if phase := a.showJSON(t, "erin", erins)["phase"]; phase != "revoked" {
 		t.Errorf("erin's, for which she is no longer eligible, is %v", phase)
 	}
-	a.pim(t, "alice", "return", alices).Ended(t)
+	a.pim(t, "alice", "cancel", alices).Ended(t)
 	a.revise(t, "eligible: [alice] # of db-admin", "eligible: [engineers] # of db-admin")
 }
 
@@ -159,12 +159,12 @@ func (a roleDemands) emergencyGrant(t *testing.T) {
 		t.Errorf("its review is in the inbox of bob %v, of frank, who audits, %v, of alice %v", inbox("bob"),
 			inbox("frank"), inbox("alice"))
 	}
-	a.pim(t, "alice", "review", id, "--why", "all is well").Want(t, 3)
-	a.pim(t, "alice", "return", id).Ended(t)
+	a.pim(t, "alice", "access", "review", id, "--why", "all is well").Want(t, 3)
+	a.pim(t, "alice", "cancel", id).Ended(t)
 	if !inbox("bob") {
 		t.Error("returned, it is out of the inbox, and nobody has looked at it")
 	}
-	a.pim(t, "bob", "review", id, "--why", "read the session's log").Want(t, 0)
+	a.pim(t, "bob", "access", "review", id, "--why", "read the session's log").Want(t, 0)
 	if inbox("bob") || inbox("frank") {
 		t.Error("reviewed, it is in the inbox still")
 	}
@@ -188,7 +188,7 @@ func (a roleDemands) codeServesOnce(t *testing.T) {
 	for i, s := range asking {
 		if got := s.Wait(t, time.Minute); got.Code == 0 {
 			accepted += " " + brokers[i]
-			a.pim(t, "alice", "withdraw", strings.TrimSpace(got.Out)).Want(t, 0)
+			a.pim(t, "alice", "cancel", strings.TrimSpace(got.Out)).Want(t, 0)
 		} else if got.Code != 3 || !strings.Contains(got.Out, "has already been used") {
 			t.Errorf("%s: exit code %d\n%s", brokers[i], got.Code, got.Out)
 		}
@@ -199,7 +199,7 @@ func (a roleDemands) codeServesOnce(t *testing.T) {
 	id := strings.TrimSpace(a.runLab(t, ask("b3", "db1", recovery[0])...).Want(t, 0).Out)
 	a.approve(t, id, "bob")
 	a.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres id")
-	a.pim(t, "alice", "return", grantOf(id)).Ended(t)
+	a.pim(t, "alice", "cancel", grantOf(id)).Ended(t)
 }
 
 func fingerprint(key ssh.Signer) string { return ssh.FingerprintSHA256(key.PublicKey()) }

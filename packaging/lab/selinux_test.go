@@ -28,7 +28,7 @@ func TestPlatformSELinux(t *testing.T) {
 	s := &selinuxHost{fullLab: fullLab{labtest.Up(t, "--hosts", "1", "--system", "db1=selinux")}}
 	s.savePolicies(t)
 	s.revise(t, "    accounts: [postgres]\n", "    accounts: [postgres]\n    groups: [www-data]\n")
-	s.pim(t, "dave", "key", "block", "mallory", "--why", t.Name()).Want(t, 0)
+	s.pim(t, "dave", "block", "mallory", "--why", t.Name()).Want(t, 0)
 	s.Exec(t, "db1", "pim-hostd", "observe").Want(t, 0)
 	s.vm = bootVirtual(t, s.Lab, "db1")
 

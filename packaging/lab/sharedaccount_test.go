@@ -63,12 +63,12 @@ func (s fullLab) jobsEndWithTheirWindows(t *testing.T) {
 	if want := "work from the account erin, not from postgres; try: ssh erin@db1"; !strings.Contains(got.Err, want) {
 		t.Errorf("sudo in the login says %q, want %q", got.Err, want)
 	}
-	s.pim(t, "alice", "return", grants["alice"]).Ended(t)
+	s.pim(t, "alice", "cancel", grants["alice"]).Ended(t)
 	wait.Within(t, "alice's jobs end", timeout, func() bool { return running("alice") == 0 })
 	if got := running("erin"); got != len(detachedJobs) {
 		t.Errorf("%d of erin's %d jobs outlive alice's window", got, len(detachedJobs))
 	}
-	s.pim(t, "erin", "return", grants["erin"]).Ended(t)
+	s.pim(t, "erin", "cancel", grants["erin"]).Ended(t)
 	wait.Within(t, "erin's jobs end, and nothing is left", timeout, func() bool {
 		return running("erin") == 0 && s.Exec(t, "db1", "ls", "/run/pim-ssh/sockets").Want(t, 0).Out == ""
 	})
@@ -110,7 +110,7 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 			t.Errorf("%s: exit code %d, want 1 and %q\n%s%s", who, c.got.Code, c.says, c.got.Out, c.got.Err)
 		}
 	}
-	s.pim(t, "alice", "return", grants["alice"]).Ended(t)
+	s.pim(t, "alice", "cancel", grants["alice"]).Ended(t)
 	wait.Within(t, "alice's run ends", timeout, func() bool {
 		return len(s.running(t, "web1", "/usr/bin/sleep 7951")) == 0
 	})

@@ -47,9 +47,9 @@ func (s fullLab) rescue(t *testing.T, text, chain string, revision int) string {
 	file := fmt.Sprint("/tmp/rescue", revision)
 	s.Put(t, "desk", "/tmp/rescue.yaml", 0o644, []byte(text))
 	s.Exec(t, "desk", "pim-ssh", "policy", "sign", "/tmp/rescue.yaml", "--chain", chain, "--custodian", "c1",
-		"--key", "/root/custodians/c1", "-o", file).Want(t, 0)
+		"--key", "/root/custodians/c1", "--out", file).Want(t, 0)
 	s.custodians(t, file+".partial", "c3")
-	s.pim(t, "alice", "policy", "apply", file).Want(t, 0)
+	s.pim(t, "alice", "policy", "propose", file).Want(t, 0)
 	warning := fmt.Sprintf("POLICY: custodians c1,c3 signed revision %d instead of the stewards", revision)
 	for _, command := range [][]string{{"inbox"}, {"status"}, {"host", "list"}} {
 		if output := s.pim(t, "bob", command...).Want(t, 0).Err; !strings.Contains(output, warning) {
@@ -80,8 +80,8 @@ func (s fullLab) stewardSignsTheSameFile(t *testing.T, text string) {
 	s.Cut(t, "web1")
 	file := s.rescue(t, text, "/srv/chain", 2)
 	s.awaitJournal(t, "b1", "pim-brokerd", "ALARM: custodians signed a policy revision instead of the stewards")
-	s.pim(t, "dave", "policy", "sign", file, "--yes", "-o", "/tmp/accepted").Want(t, 0)
-	s.pim(t, "dave", "policy", "apply", "/tmp/accepted").Want(t, 0)
+	s.pim(t, "dave", "policy", "sign", file, "--yes", "--out", "/tmp/accepted").Want(t, 0)
+	s.pim(t, "dave", "policy", "propose", "/tmp/accepted").Want(t, 0)
 	s.Heal(t, "web1")
 	s.wantFollowed(t, 2, "bob", "gwen")
 }
@@ -91,8 +91,8 @@ func (s fullLab) stewardSignsTheSameFile(t *testing.T, text string) {
 func (s fullLab) stewardSignsAnotherFile(t *testing.T, text string) {
 	s.rescue(t, strings.Replace(text, "people: [dave]", "people: [mallory]", 1), "/tmp/accepted", 3)
 	s.As(t, "dave", "sh", "-c", "pim-ssh policy show -o yaml >shown.yaml").Want(t, 0)
-	s.pim(t, "dave", "policy", "sign", "shown.yaml", "-o", "/tmp/own").Want(t, 0)
-	s.pim(t, "dave", "policy", "apply", "/tmp/own").Want(t, 0)
+	s.pim(t, "dave", "policy", "sign", "shown.yaml", "--out", "/tmp/own").Want(t, 0)
+	s.pim(t, "dave", "policy", "propose", "/tmp/own").Want(t, 0)
 	s.wantFollowed(t, 3, "bob", "gwen")
 }
 
@@ -102,9 +102,9 @@ func (s fullLab) stewardComesTooLate(t *testing.T, text string) {
 	const delay = 30 * time.Second
 	text = strings.Replace(text, "{needed: 2,", "{needed: 2, delay: 30s,", 1)
 	s.Put(t, "desk", "/home/dave/policy.yaml", 0o644, []byte(text))
-	s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "/tmp/delay").Want(t, 0)
+	s.pim(t, "dave", "policy", "sign", "policy.yaml", "--out", "/tmp/delay").Want(t, 0)
 	s.custodians(t, "/tmp/delay.partial", "c1", "c2")
-	s.pim(t, "dave", "policy", "apply", "/tmp/delay").Want(t, 0)
+	s.pim(t, "dave", "policy", "propose", "/tmp/delay").Want(t, 0)
 	s.wantFollowed(t, 4)
 
 	s.Cut(t, "web1")
@@ -121,16 +121,16 @@ func (s fullLab) stewardComesTooLate(t *testing.T, text string) {
 		}
 	}
 
-	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/early").Want(t, 3)
-	s.pim(t, "carol", "join", file).Want(t, 0) // by hand, because she did not see the announcement
-	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/next").Want(t, 0)
-	s.pim(t, "carol", "policy", "apply", "/tmp/next").Want(t, 0)
+	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "--out", "/tmp/early").Want(t, 3)
+	s.pim(t, "carol", "login", "--no-sso", file).Want(t, 0) // by hand, because she did not see the announcement
+	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "--out", "/tmp/next").Want(t, 0)
+	s.pim(t, "carol", "policy", "propose", "/tmp/next").Want(t, 0)
 	s.wantFollowed(t, 6, "bob", "erin")
 	got := s.pim(t, "gwen", "show", s.ask(t, "alice", "db-admin@db1", "5m")).Want(t, 3).Err
 	if !strings.Contains(got, "cannot be verified until policy revision 5 takes effect on this computer") {
 		t.Errorf("gwen, who is still waiting, gets\n%s", got)
 	}
-	late := s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "/tmp/late").Want(t, 3).Err
+	late := s.pim(t, "dave", "policy", "sign", "policy.yaml", "--out", "/tmp/late").Want(t, 3).Err
 	if !strings.Contains(late, "custodians c1,c3 signed a different revision 5, and the brokers use it") {
 		t.Errorf("dave, who is back, gets\n%s", late)
 	}

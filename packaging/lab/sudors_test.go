@@ -174,7 +174,7 @@ func (s twoSudos) reboot(t *testing.T, grant string) {
 	s.root(t, "db1", `test -z "$(ls /run/pim-ssh/sudoers.d)"; ! systemctl -q is-active pim-hostd`)
 	s.wantClosed(t, "db1")
 	s.ExecAs(t, "db1", "alice", "sudo", "-n", "-u", "postgres", "id").Refused(t)
-	s.pim(t, "alice", "return", grant).Ended(t)
+	s.pim(t, "alice", "cancel", grant).Ended(t)
 }
 
 func (s twoSudos) oldest(t *testing.T) {
@@ -186,7 +186,7 @@ func (s twoSudos) oldest(t *testing.T) {
 	s.ExecAs(t, host, "alice", "sudo", "-n", "setsid", "-f", "sh", "-c", "exec sleep 7512 >/dev/null 2>&1").Want(t, 0)
 	s.awaitCommand(t, host, `setsid -f sh -c "exec sleep 7512 >/dev/null 2>&1"`)
 	s.awaitRunning(t, host, "sleep 7512")
-	s.pim(t, "alice", "return", id).Ended(t)
+	s.pim(t, "alice", "cancel", id).Ended(t)
 	wait.Within(t, "the end of the run", timeout, func() bool { return len(s.running(t, host, "sleep 7512")) == 0 })
 	s.wantClosed(t, host)
 

@@ -185,7 +185,7 @@ func (s fullLab) partitionedLeader(t *testing.T) {
 		s.Cut(t, b)
 	}
 	var asking []*labtest.Session // run these concurrently, because each waits a long time
-	for _, words := range []string{"whoami", "inbox", "request web-deploy@web1 --for 5m --why cut --no-wait"} {
+	for _, words := range []string{"account whoami", "inbox", "request web-deploy@web1 --for 5m --why cut --no-wait"} {
 		asking = append(asking, s.BeginLab(t, "as", "alice", "--", "sh", "-c", "pim-ssh "+words+" 2>/dev/null"))
 	}
 	received := func() string { return string(read(t, filepath.Join(s.Tree(t, "db1"), "var/lib/pim-ssh/host/heard"))) }
@@ -204,7 +204,7 @@ func (s fullLab) partitionedLeader(t *testing.T) {
 	for _, b := range theOthers(leader) {
 		s.Heal(t, b)
 	}
-	wait.Within(t, "an answer", time.Minute, func() bool { return s.pim(t, "alice", "whoami").Code == 0 })
+	wait.Within(t, "an answer", time.Minute, func() bool { return s.pim(t, "alice", "account", "whoami").Code == 0 })
 	t.Logf("answers again %v after the network was whole", time.Since(healed).Round(time.Millisecond))
 	wait.Within(t, "contact on db1", time.Minute, func() bool { return received() != last })
 }
@@ -224,7 +224,7 @@ func (s fullLab) powerLoss(t *testing.T) {
 	})
 	t.Logf("gone %v after the revocation was acknowledged, with the power of b1 just gone",
 		time.Since(revoked).Round(time.Millisecond))
-	s.pim(t, "alice", "whoami").Want(t, 0) // this tries b1 first
+	s.pim(t, "alice", "account", "whoami").Want(t, 0) // this tries b1 first
 	s.Start(t, "b1")
 	s.awaitBrokers(t)
 }

@@ -58,7 +58,7 @@ func (s fullLab) everybodyJoined(t *testing.T) {
 		}
 	}
 	for _, user := range brokertest.Everybody {
-		s.pim(t, string(user), "whoami").Want(t, 0)
+		s.pim(t, string(user), "account", "whoami").Want(t, 0)
 	}
 	hosts := s.pim(t, "dave", "host", "list").Want(t, 0).Out
 	for _, host := range []string{"db1", "web1"} {
@@ -122,7 +122,7 @@ func (s fullLab) granted(t *testing.T) {
 	s.wantNoAccess(t, "alice", "db1", "root")
 	s.wantNoAccess(t, "erin", "db1", "postgres")
 	s.malloryTries(t, id)
-	s.pim(t, "alice", "return", grantOf(id)).Ended(t)
+	s.pim(t, "alice", "cancel", grantOf(id)).Ended(t)
 }
 
 func (s fullLab) quorum(t *testing.T) {
@@ -133,16 +133,16 @@ func (s fullLab) quorum(t *testing.T) {
 	s.wantNoAccess(t, "bob", "db1", "root")
 	s.approve(t, id, "gwen")
 	s.awaitSuccess(t, "db1", "bob", "sudo -n id")
-	s.pim(t, "bob", "ssh", "root@db1", "id").Want(t, 0)
+	s.pim(t, "bob", "access", "ssh", "root@db1", "id").Want(t, 0)
 	s.wantNoAccess(t, "bob", "web1", "root") // the role covers every host, but the grant only db1
-	s.pim(t, "bob", "return", grantOf(id)).Ended(t)
+	s.pim(t, "bob", "cancel", grantOf(id)).Ended(t)
 }
 
 func (s fullLab) closedRequests(t *testing.T) {
 	denied := s.ask(t, "alice", "db-admin@db1", "3m")
 	withdrawn := s.ask(t, "erin", "db-admin@db1", "3m")
 	s.pim(t, "carol", "deny", "--yes", denied, "--why", "not today").Want(t, 0)
-	s.pim(t, "erin", "withdraw", withdrawn).Want(t, 0)
+	s.pim(t, "erin", "cancel", withdrawn).Want(t, 0)
 	var replayed []statement.Proof
 	wait.Within(t, "four signed messages in the log", time.Minute, func() bool {
 		replayed = append(s.proofs(t, denied), s.proofs(t, withdrawn)...)
@@ -159,7 +159,7 @@ func (s fullLab) closedRequests(t *testing.T) {
 		}
 		s.pim(t, "bob", "approve", "--yes", id).Want(t, 7)
 	}
-	s.pim(t, "alice", "cert", grantOf(denied)).Want(t, 3)
+	s.pim(t, "alice", "access", "cert", grantOf(denied)).Want(t, 3)
 	s.wantNoAccess(t, "alice", "db1", "postgres")
 	s.wantNoAccess(t, "erin", "db1", "postgres")
 	s.wantNoAccess(t, "mallory", "db1", "postgres")

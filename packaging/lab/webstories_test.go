@@ -66,7 +66,7 @@ func awaitElement(tab *browsertest.Tab, selector string) {
 func TestStoriesInABrowser(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
-	s.pim(t, "alice", "setup").Want(t, 0)
+	s.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0)
 	t.Run("request, denial, request again, approval, ssh, extend, cancel", s.requestersStory)
 	t.Run("a revocation stays amber until the host confirms", s.revocationStory)
 	t.Run("an auditor finds a command in a recording", s.auditorsStory)

@@ -154,7 +154,7 @@ func (c windowsCompany) invite(t *testing.T) {
 	if got := login.Wait(t, timeout).Want(t, 0); windowsTrouble.MatchString(got.Out) {
 		t.Errorf("login says:\n%s", got.Out)
 	}
-	c.dave.pim(t, `policy set --yes roles.root.approvals={"count":1,"from":["alice","dave"]} roles.root.longest=4h`)
+	c.dave.pim(t, `policy edit --yes roles.root.approvals={"count":1,"from":["alice","dave"]} roles.root.longest=4h`)
 	c.alice.wantWholeFleet(t)
 }
 
@@ -179,14 +179,14 @@ func (c windowsCompany) everyday(t *testing.T) {
 	}
 	c.dave.pim(t, "deny --yes --why enough "+c.alice.pim(t, "extend --for 1h --why more --no-wait "+id))
 
-	c.alice.pim(t, "account setup --remove")
+	c.alice.pim(t, "login --remove")
 	if config := c.Get(t, "desk", c.alice.profile+"/.ssh/config"); len(config) > 0 {
 		t.Errorf("left in ssh_config: %s", config)
 	}
 	if got := c.alice.pim(t, "access ssh root@db1 whoami"); got != "root" {
 		t.Errorf("pim-ssh access ssh prints %q", got)
 	}
-	c.alice.pim(t, "account setup")
+	c.alice.pim(t, "login --setup --no-sso")
 	c.alice.pim(t, "cancel --wait 1m "+id)
 	c.alice.run(t, windowsSSH, "root@db1", "true").Refused(t)
 	c.alice.pim(t, "account logout")
@@ -245,7 +245,7 @@ func (c windowsCompany) administer(t *testing.T) {
 		"cluster status", "cluster backup whole.backup --to " + key,
 		`cluster backup backups\ --to ` + key, "alerts",
 		"breakglass keygen c1 --no-passphrase", "breakglass kit --dir kit",
-		"user list", "policy set --yes roles.root.approvals=none roles.root.plain_key=true",
+		"user list", "policy edit --yes roles.root.approvals=none roles.root.plain_key=true",
 		"block alice --why left", "user remove alice --yes",
 		`cluster backup backups\ --to ` + key,
 		"host address node150 node150:2222 --allow-unreachable --allow-unreadable --yes",

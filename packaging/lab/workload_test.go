@@ -93,8 +93,8 @@ func (s fullLab) setUpWorkload(t *testing.T) {
 	})
 
 	directoryLab{s}.login(t, "zoe")
-	s.pim(t, "alice", "setup").Want(t, 0)
-	s.pim(t, "erin", "setup").Want(t, 0)
+	s.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0)
+	s.pim(t, "erin", "login", "--setup", "--no-sso").Want(t, 0)
 }
 
 func (s fullLab) onWorkloadHosts(t *testing.T, script string) {
@@ -123,7 +123,7 @@ func (w *workload) openGrants(t *testing.T) (cancel func()) {
 	}
 	return func() {
 		for _, g := range grants {
-			w.pim(t, g.user, "return", g.id).Ended(t)
+			w.pim(t, g.user, "cancel", g.id).Ended(t)
 		}
 	}
 }

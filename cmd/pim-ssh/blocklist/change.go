@@ -18,8 +18,7 @@ type Change struct {
 	Lift               bool
 	// both is set if the change covers SSH keys as well as SSO identities. The grants that it ends are then printed
 	// once after the two steps, instead of after each.
-	both          bool
-	SkipsReplaced bool // if set, an unblock skips the user's old keys that the policy has replaced
+	both bool
 
 	Revisions []*policy.Document // the current revision, and any that have not taken effect yet
 }
@@ -31,22 +30,19 @@ func (typed Change) User() statement.Person { return cli.TypedUser(typed.Name) }
 // fails, the other is still tried.
 func (typed Change) Apply(ctx context.Context, c *cli.Connection) error {
 	typed = typed.forListedOwner(c)
-	keys := func() error {
-		_, err := typed.ApplyToKeys(ctx, c)
-		return err
-	}
+	keys := func() error { return typed.applyToKeys(ctx, c) }
 	switch hasKeys, hasSubjects, err := typed.kinds(ctx, c); {
 	case err != nil:
 		return err
 	case !hasSubjects:
 		return keys()
 	case !hasKeys:
-		return typed.ApplyToSubjects(ctx, c)
+		return typed.applyToSubjects(ctx, c)
 	}
 
 	typed.both = true
 	open, _ := c.UnverifiedGrants(ctx) // best effort: used only to print which grants ended
-	subjects := func() error { return typed.ApplyToSubjects(ctx, c) }
+	subjects := func() error { return typed.applyToSubjects(ctx, c) }
 	first := subjects
 	last := keys
 	// A user who is blocking themselves still has to sign the second step. So if they sign through their SSO session,
@@ -96,6 +92,6 @@ func (typed Change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 		blocked, err := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
 		return hasKeys, slices.ContainsFunc(blocked, func(b api.BlockedSubject) bool { return b.Of == typed.User() }), err
 	}
-	_, noSubjects := ListedSubjects(typed.Revisions, typed.User(), "")
+	_, noSubjects := listedSubjects(typed.Revisions, typed.User(), "")
 	return hasKeys, noSubjects == nil || (!hasKeys && typed.User().FromDirectory()), nil
 }

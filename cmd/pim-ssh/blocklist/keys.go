@@ -18,29 +18,29 @@ import (
 	"pim-ssh/cmd/pim-ssh/hostview"
 )
 
-// changedJSON is what `key block` and `key unblock` print with -o json.
+// changedJSON is what block and unblock print for keys with --json.
 type changedJSON struct {
 	Of    statement.Person `json:"of"`
 	Keys  []statement.Key  `json:"keys"`
 	Index uint64           `json:"index"`
 }
 
-// ApplyToKeys blocks or unblocks the keys that the command's argument selects (see findKeys), and returns their owner.
-func (typed Change) ApplyToKeys(ctx context.Context, c *cli.Connection) (statement.Person, error) {
+// applyToKeys blocks or unblocks the keys that the command's argument selects (see findKeys).
+func (typed Change) applyToKeys(ctx context.Context, c *cli.Connection) error {
 	of, keys, err := typed.findKeys(ctx, c)
 	if err != nil {
-		return "", err
+		return err
 	}
-	if typed.SkipsReplaced && of == typed.User() {
+	if typed.Lift && of == typed.User() {
 		keys = withoutReplaced(c, of, keys)
 	}
 	switch {
 	case len(keys) == 0 && typed.both:
-		return of, nil
+		return nil
 	case len(keys) == 0:
-		return "", cli.Missing("pim-ssh block --list", "no current key of %s is blocked", of)
+		return cli.Missing("pim-ssh block --list", "no current key of %s is blocked", of)
 	}
-	return of, submitWithWaiting(c, statement.Block{Of: of, Keys: keys, Lift: typed.Lift, Why: typed.Why},
+	return submitWithWaiting(c, statement.Block{Of: of, Keys: keys, Lift: typed.Lift, Why: typed.Why},
 		func(body statement.Block) error { return typed.submitKeys(ctx, c, body) })
 }
 

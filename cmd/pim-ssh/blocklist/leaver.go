@@ -36,7 +36,7 @@ func FindLeaver(chain policy.Chain, next *policy.Document, user statement.Person
 	}
 	l.Keys = lists.SortedSet(l.Keys)
 	// Ignore older subjects, which may be typing errors that name other users. The error means that there is no subject.
-	l.Subjects, _ = ListedSubjects(slices.Concat(pending, history[:min(1, len(history))]), user, "")
+	l.Subjects, _ = listedSubjects(slices.Concat(pending, history[:min(1, len(history))]), user, "")
 
 	for _, doc := range []*policy.Document{chain.Current(), next} {
 		l.Keys = lists.Drop(l.Keys, func(key statement.Key) bool {

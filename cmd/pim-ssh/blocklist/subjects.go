@@ -14,7 +14,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// subjectChangedJSON is what `subject block` and `subject unblock` print with -o json, on one line for each subject.
+// subjectChangedJSON is what block and unblock print for SSO identities with --json, on one line for each subject.
 type subjectChangedJSON struct {
 	Of      statement.Person     `json:"of"`
 	Issuer  statement.IssuerName `json:"issuer,omitzero"`
@@ -22,8 +22,8 @@ type subjectChangedJSON struct {
 	Index   uint64               `json:"index"`
 }
 
-// ApplyToSubjects blocks or unblocks the SSO identities that the name refers to.
-func (typed Change) ApplyToSubjects(ctx context.Context, c *cli.Connection) error {
+// applyToSubjects blocks or unblocks the SSO identities that the name refers to.
+func (typed Change) applyToSubjects(ctx context.Context, c *cli.Connection) error {
 	of, err := statement.ParseAnyPerson(string(typed.User()))
 	if err != nil {
 		return cli.Usage("give a user such as zoe@corp, or a workload identity", "%v", err)
@@ -106,9 +106,9 @@ func (typed Change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	// may still have access through an SSO group.
 	case !of.FromDirectory() && subject != "":
 		revisions := slices.AppendSeq(slices.Clone(typed.Revisions), c.Chain().Versions(1, policy.TopicUser(of), policy.TopicIssuers))
-		return ListedSubjects(revisions, of, subject)
+		return listedSubjects(revisions, of, subject)
 	case !of.FromDirectory():
-		return ListedSubjects(typed.Revisions, of, subject)
+		return listedSubjects(typed.Revisions, of, subject)
 	case !isIssuer:
 		return nil, cli.Missing("write the user as NAME@ISSUER; to see the issuers: pim-ssh policy show",
 			"no such identity provider in the policy: %s", issuer)
@@ -137,9 +137,9 @@ func (typed Change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	return seen, checkOneSubject(of, seen)
 }
 
-// ListedSubjects returns the SSO subjects (permanent user IDs) that the policy revisions list for a user. If the "only"
+// listedSubjects returns the SSO subjects (permanent user IDs) that the policy revisions list for a user. If the "only"
 // argument is not empty, all other subjects are left out.
-func ListedSubjects(revisions []*policy.Document, of statement.Person, only string) (found []api.SeenSubject, _ error) {
+func listedSubjects(revisions []*policy.Document, of statement.Person, only string) (found []api.SeenSubject, _ error) {
 	isListed := false
 	for _, doc := range revisions {
 		entry, hasUser := doc.People[of]

@@ -200,18 +200,6 @@ func separate(err error) []error {
 	return []error{err}
 }
 
-// currentSpelling rewrites old command names in hints to those that help shows. Brokers still send the old names,
-// because older clients know no others, and because the hints are part of the audit log.
-var currentSpelling = strings.NewReplacer(
-	"pim-ssh account join ", "pim-ssh login --no-sso ",
-	"pim-ssh withdraw ID, or pim-ssh return ID", "pim-ssh cancel ID",
-	"pim-ssh withdraw ", "pim-ssh cancel ",
-	"pim-ssh return ", "pim-ssh cancel ",
-)
-
-// Hint returns an error's hint, with old command names replaced by the current ones.
-func Hint(refused *broker.Error) string { return currentSpelling.Replace(refused.Hint) }
-
 func hintOf(err error) string {
 	var (
 		late        *TimedOut
@@ -222,7 +210,7 @@ func hintOf(err error) string {
 	case errors.As(err, &late):
 		return cmp.Or(late.Hint, strings.TrimSpace("pim-ssh status "+string(late.Request)))
 	case errors.As(err, &refused):
-		return Hint(refused)
+		return refused.Hint
 	case errors.As(err, &interrupted):
 		return ""
 	case errors.Is(err, term.ErrNoInput):

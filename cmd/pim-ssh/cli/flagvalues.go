@@ -32,7 +32,7 @@ func (v *singleValue) Set(value string) error {
 func wrapSingleValues(cmd *cobra.Command) {
 	wrap := func(flag *pflag.Flag) {
 		switch flag.Value.(type) {
-		case pflag.SliceValue, *singleValue, OutputFlag: // -o can give both a format and a file
+		case pflag.SliceValue, *singleValue:
 		default:
 			if flag.NoOptDefVal == "" {
 				flag.Value = &singleValue{Value: flag.Value, flags: cmd.Flags()}

@@ -103,7 +103,7 @@ func describeHelp(cmd *cobra.Command) {
 	cmd.Args = func(_ *cobra.Command, typed []string) error {
 		found, rest, err := cmd.Root().Find(typed)
 		if err == nil && found.HasSubCommands() && len(rest) > 0 {
-			return unknownCommand(found, rest[0])
+			return unknownCommand(found, rest)
 		}
 		return err
 	}

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -27,10 +25,6 @@ const (
 	JSON Format = "json"
 )
 
-// formatNames are formats that other programs accept for -o. A user who types one of them does not mean a file name.
-var formatNames = []string{"csv", "html", "json", "jsonl", "markdown", "md", "ndjson", "ocsf", "pdf", "table", "text", "toml",
-	"tsv", "txt", "wide", "xml", "yaml", "yml"}
-
 // FormatFlags adds --json and -o, which every command takes.
 func FormatFlags(flags *pflag.FlagSet, env *Env) {
 	flags.BoolFunc("json", "print results as JSON; a list has one object per line", func(value string) error {
@@ -40,14 +34,7 @@ func FormatFlags(flags *pflag.FlagSet, env *Env) {
 		}
 		return err
 	})
-	flags.VarP(OutputFlag{Format: &env.Format}, "output", "o", "the format of results")
-}
-
-// OutFlag adds --out to a command that writes a file. usage names the flag's argument, as in "write the token to
-// `FILE`". For backward compatibility, -o also accepts a file name on such a command.
-func OutFlag(cmd *cobra.Command, env *Env, file *string, usage string) {
-	cmd.Flags().StringVar(file, "out", *file, usage)
-	cmd.Flags().VarP(OutputFlag{Format: &env.Format, File: file}, "output", "o", "the same as --out; -o json is the same as --json")
+	flags.VarP(formatFlag{&env.Format}, "output", "o", "the format of results")
 }
 
 // RedirectFlag adds --out to a command that prints its results. The file is replaced only if the command writes its whole
@@ -114,34 +101,17 @@ func (e *Env) redirect(path string, run func() error) error {
 	return cmp.Or(atomicfile.Rename(file.Name(), path), outcome)
 }
 
-// OutputFlag is -o: a format for every command, and also a file name for the commands that write a file.
-type OutputFlag struct {
-	Format *Format
-	File   *string // nil if the command writes no file
-}
+// formatFlag is the value of -o.
+type formatFlag struct{ format *Format }
 
-// Set takes json and text as formats. It takes anything else as a file name, unless it looks like another format.
-func (o OutputFlag) Set(text string) error {
-	switch f := Format(text); {
-	case f == JSON || f == Text:
-		*o.Format = f
-	case o.File == nil || text == "":
+func (f formatFlag) Set(name string) error {
+	if Format(name) != JSON && Format(name) != Text {
 		return errors.New("the formats are text and json")
-	case slices.Contains(formatNames, strings.ToLower(text)):
-		return fmt.Errorf("did you mean a format? The formats are text and json. To write a file named %s, use --out %[1]s", text)
-	default:
-		*o.File = text
 	}
+	*f.format = Format(name)
 	return nil
 }
 
-// String returns "", so that help shows no default value for -o. The default file name is already shown for --out.
-func (o OutputFlag) String() string { return "" }
+func (formatFlag) String() string { return "" }
 
-// Type names the value in help texts.
-func (o OutputFlag) Type() string {
-	if o.File != nil {
-		return "FILE"
-	}
-	return "text|json"
-}
+func (formatFlag) Type() string { return "text|json" }

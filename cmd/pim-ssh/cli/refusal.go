@@ -40,7 +40,7 @@ func (e *Env) SaveRefusal(err error) {
 
 	data, err := json.Marshal(Refusal{
 		At: e.Clock(), Command: e.Command, About: e.Subject, Kind: refused.Kind, Message: err.Error(),
-		Hint: Hint(refused),
+		Hint: refused.Hint,
 	})
 	state, unknown := e.StateDir()
 	if err != nil || unknown != nil {

@@ -24,15 +24,27 @@ var flagSynonyms = map[string]string{"reason": "why", "duration": "for", "person
 
 // guesses holds suggestions for commands that users often try but that do not exist. For example, the first entry
 // suggests "audit list" to a user who types "search" or "logs", either directly after "pim-ssh" or after "pim-ssh
-// audit".
+// audit". The first entry that fits is used.
 var guesses = []struct{ words, parents, meant string }{
-	{"search logs", "audit", "audit list"},
-	{"who active sessions", "access audit host user", "access list"},
-	{"mfa 2fa", "account user", "account totp enrol"},
+	{"search,logs", "audit", "audit list"},
+	{"who,active,sessions", "access audit host user", "access list"},
+	{"mfa,2fa", "account user", "account totp enrol"},
 	{"invite", "user", "user add NAME"},
-	{"admin promote", "user policy", "user add NAME --admin"},
+	{"admin,promote", "user policy", "user add NAME --admin"},
 	{"group", "user policy", "user add NAME --group GROUP"},
-	{"disable", "account user key subject", "block NAME"},
+	{"disable", "account user", "block NAME"},
+	{"key unblock,subject unblock", "", "unblock NAME"},
+	{"key list,subject list", "", "block --list"},
+	{"key,subject", "", "block NAME"},
+	{"join", "account", "login --no-sso CHAINFILE"},
+	{"setup", "account", "login --setup --no-sso"},
+	{"withdraw,return", "access", "cancel ID"},
+	{"withdraw", "policy", "policy decline --why TEXT"},
+	{"set", "policy", "policy edit KEY=VALUE"},
+	{"apply", "policy", "policy propose FILE"},
+	{"person remove", "policy", "user remove NAME --propose=false"},
+	{"person", "policy", "user --help"},
+	{"page", "", "web mobile"},
 }
 
 // Group sets up a command that only has subcommands. It prints help when run alone, and suggests alternatives to an
@@ -44,7 +56,7 @@ func Group(cmd *cobra.Command) *cobra.Command {
 		if len(args) == 0 {
 			return cmd.Help()
 		}
-		return unknownCommand(cmd, args[0])
+		return unknownCommand(cmd, args)
 	}
 	return cmd
 }
@@ -75,13 +87,17 @@ func Finish(root *cobra.Command, env *Env) {
 	wrapSingleValues(root)
 }
 
-func unknownCommand(cmd *cobra.Command, typed string) error {
+// unknownCommand returns the error for args, of which the first is not a subcommand of cmd.
+func unknownCommand(cmd *cobra.Command, args []string) error {
 	for _, guess := range guesses {
 		applies := !cmd.HasParent() || slices.Contains(strings.Fields(guess.parents), cmd.Name())
-		if applies && slices.Contains(strings.Fields(guess.words), typed) {
-			return Usage(cmd.Root().Name()+" "+guess.meant, "unknown command \"%s %s\"", cmd.CommandPath(), typed)
+		for words := range strings.SplitSeq(guess.words, ",") {
+			if applies && strings.HasPrefix(strings.Join(args, " ")+" ", words+" ") {
+				return Usage(cmd.Root().Name()+" "+guess.meant, "unknown command \"%s %s\"", cmd.CommandPath(), words)
+			}
 		}
 	}
+	typed := args[0]
 	near := suggestions(cmd, typed)
 	if len(near) == 0 {
 		return Usage(cmd.CommandPath()+" --help", "unknown command \"%s %s\"", cmd.CommandPath(), typed)
@@ -123,10 +139,14 @@ func suggestions(cmd *cobra.Command, typed string) []string {
 // flagError turns a flag parsing error into a usage error. If an unknown subcommand precedes the flag, it reports that
 // instead, as the more likely mistake.
 func flagError(cmd *cobra.Command, err error) error {
-	if typed := cmd.Flags().Args(); cmd.HasSubCommands() && len(typed) > 0 && !errors.As(err, new(*pflag.InvalidValueError)) {
-		return unknownCommand(cmd, typed[0])
+	invalid, isInvalid := errors.AsType[*pflag.InvalidValueError](err)
+	if typed := cmd.Flags().Args(); len(typed) > 0 && (IsGroup(cmd) || (cmd.HasSubCommands() && !isInvalid)) {
+		return unknownCommand(cmd, typed)
 	}
 	meant := ""
+	if isInvalid && invalid.GetFlag().Name == "output" && cmd.Flag("out") != nil {
+		meant = "; to write a file, use --out"
+	}
 	if unknown, is := errors.AsType[*pflag.NotExistError](err); is {
 		if near, found := nearestFlag(cmd, cmp.Or(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName())); found {
 			meant = ": did you mean --" + near + "?"

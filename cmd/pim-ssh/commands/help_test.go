@@ -93,7 +93,7 @@ func TestEveryCommandHasAnExampleThatItAccepts(t *testing.T) {
 				continue
 			}
 			for at := found; at != nil; at = at.Parent() {
-				usesItself = usesItself || at.Short == cmd.Short // both spellings of a command have the same Short
+				usesItself = usesItself || at.CommandPath() == cmd.CommandPath()
 			}
 		}
 		if !usesItself {

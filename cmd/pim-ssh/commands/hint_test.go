@@ -14,20 +14,10 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// namesOldSpelling lists the files that may mention an old command name, and the names that each may mention.
-var namesOldSpelling = map[string][]string{
-	// these files define the old commands and their help
-	"cmd/pim-ssh/commands/block/keys.go":          {"key"},
-	"cmd/pim-ssh/commands/block/subjects.go":      {"subject"},
-	"cmd/pim-ssh/commands/requests/end.go":        {"return", "withdraw"},
-	"cmd/pim-ssh/commands/login/join.go":          {"account join"},
-	"cmd/pim-ssh/commands/ssh/setup.go":           {"account setup"},
-	"cmd/pim-ssh/commands/policy/sign.go":         {"policy apply"},
-	"cmd/pim-ssh/commands/policy/approve.go":      {"policy withdraw"},
-	"cmd/pim-ssh/commands/policy/diff.go":         {"policy diff"},
-	"cmd/pim-ssh/commands/users/person.go":        {"policy person"},
-	"cmd/pim-ssh/commands/users/personpasskey.go": {"policy person"},
-	// messages for users whose provisioning scripts already use these commands
+// namesHiddenCommand lists the files that may mention a command that the help leaves out, and the commands that each may
+// mention. They define those commands, or have messages for users whose provisioning scripts already use them.
+var namesHiddenCommand = map[string][]string{
+	"cmd/pim-ssh/commands/policy/diff.go":     {"policy diff"},
 	"broker/statement/enrolment.go":           {"host token"},
 	"cmd/pim-hostd/commands.go":               {"host token", "policy draft"},
 	"cmd/pim-ssh/commands/hosts/pooltoken.go": {"host token"},
@@ -36,17 +26,13 @@ var namesOldSpelling = map[string][]string{
 	"cmd/pim-ssh/commands/policy/draft.go":    {"policy draft", "policy init"},
 	"cmd/pim-ssh/commands/policy/policy.go":   {"policy init"},
 	"cmd/pim-ssh/commands/mobile/command.go":  {"web mobile"},
-	// Brokers send these names because old clients know no others. cli.Hint replaces them.
-	"broker/protocol/refusal/codes.go": {"return", "withdraw", "account join"},
-	"broker/server/authenticate.go":    {"account join"},
-	"cmd/pim-ssh/cli/errors.go":        {"return", "withdraw", "account join"},
 }
 
 func TestEveryHintIsACommandThatTheHelpTeaches(t *testing.T) {
 	for _, hint := range hinttest.Find(t, "pim-ssh") {
 		file, _, _ := strings.Cut(hint.Place, ":")
-		begins := func(old string) bool { return strings.HasPrefix(strings.Join(hint.Words, " ")+" ", old+" ") }
-		if slices.ContainsFunc(namesOldSpelling[file], begins) {
+		begins := func(command string) bool { return strings.HasPrefix(strings.Join(hint.Words, " ")+" ", command+" ") }
+		if slices.ContainsFunc(namesHiddenCommand[file], begins) {
 			continue
 		}
 		if err := checkHint(hint); err != nil {
@@ -57,7 +43,7 @@ func TestEveryHintIsACommandThatTheHelpTeaches(t *testing.T) {
 
 func TestWrongHintsAreNoticed(t *testing.T) {
 	for _, text := range []string{"pim-ssh nothing", "see pim-ssh audit nothing", "see pim-ssh inbox --nothing", "pim-ssh inbox -Z",
-		"pim-ssh standing shows it", "try: pim-ssh host remove", "run pim-ssh host remove %s %s", "pim-ssh block %s",
+		"pim-ssh policy diff shows it", "try: pim-ssh host remove", "run pim-ssh host remove %s %s", "pim-ssh block %s",
 		"pim-ssh request root --reason x", "pim-ssh request root --why"} {
 		if checkHint(hinttest.In(text, "pim-ssh")[0]) == nil {
 			t.Errorf("%q is accepted", text)
@@ -65,8 +51,8 @@ func TestWrongHintsAreNoticed(t *testing.T) {
 	}
 }
 
-// checkHint returns an error if the CLI would reject a hint's command, or if the hint uses an old spelling. It does not
-// run the command.
+// checkHint returns an error if the CLI would reject a hint's command, or if the hint uses a hidden command or a
+// synonym of a flag. It does not run the command.
 func checkHint(hint hinttest.Hint) error {
 	// If the source appends a variable to the last word, that variable may hold more arguments.
 	words := slices.Clone(hint.Words)
@@ -82,7 +68,7 @@ func checkHint(hint hinttest.Hint) error {
 	}
 	for at := cmd; at != nil; at = at.Parent() {
 		if at.Hidden && !slices.Contains(hiddenButCurrent, at.Name()) {
-			return errOldSpelling
+			return errNotInHelp
 		}
 	}
 	if !hint.Whole {
@@ -113,7 +99,7 @@ func parseHintFlags(cmd *cobra.Command, words []string) ([]string, error) {
 			return name == "--"+flag.Name || name == "-"+flag.Shorthand
 		})
 		if flag.Hidden || !isSpelt {
-			return fmt.Errorf("--%s: %w", flag.Name, errOldSpelling)
+			return fmt.Errorf("--%s: %w", flag.Name, errNotInHelp)
 		}
 		flag.Changed = true
 		isPlaceholder := value == strings.ToUpper(value)

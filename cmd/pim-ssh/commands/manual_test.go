@@ -22,17 +22,11 @@ var (
 
 func TestManualNamesEveryCommandAndFlag(t *testing.T) {
 	entries := commandEntries(t)
-	older := olderSpellings(t)
 	eachCommand(Tree(testEnv()), func(cmd *cobra.Command) {
 		words := strings.TrimPrefix(cmd.CommandPath(), "pim-ssh ")
 		// One entry covers the shells of completion.
 		if (cli.IsGroup(cmd) && words != "completion") || cmd.Parent().Name() == "completion" {
 			return
-		}
-		for at := cmd; at.HasParent(); at = at.Parent() {
-			if older[strings.TrimPrefix(at.CommandPath(), "pim-ssh ")] != "" {
-				return
-			}
 		}
 		entry, found := entries[words]
 		if !found {
@@ -104,24 +98,6 @@ func TestManualNamesNothingElse(t *testing.T) {
 	}
 }
 
-func TestManualLeadsFromOlderSpellingsToCurrentOnes(t *testing.T) {
-	for older, current := range olderSpellings(t) {
-		first, _, _ := strings.Cut(older, " ")
-		if !findCommand(t, first).Hidden && !findCommand(t, older).Hidden {
-			t.Errorf("%s is not an older spelling", older)
-		}
-		replacement := findCommand(t, current)
-		if _, hasEntry := commandEntries(t)[current]; replacement.Hidden && !hasEntry {
-			t.Errorf("%s is not a current spelling", current)
-		}
-		for _, flag := range ownFlags(findCommand(t, older)) {
-			if replacement.Flag(flag) == nil {
-				t.Errorf("%s has --%s, and %s does not", older, flag, current)
-			}
-		}
-	}
-}
-
 func TestManualExamplesAreCommands(t *testing.T) {
 	if found := exampleCommands(t, referencePage(t, "pim-ssh.md")); len(found) < 80 {
 		t.Errorf("the manual has %d examples", len(found))
@@ -169,18 +145,6 @@ func commandEntries(t *testing.T) map[string]string {
 		}
 	}
 	return entries
-}
-
-// olderSpellings reads the "Older spellings" table in pim-ssh(1), and returns the current command for each old one.
-func olderSpellings(t *testing.T) map[string]string {
-	t.Helper()
-	_, section, _ := strings.Cut(referencePage(t, "pim-ssh.md"), "\n## Older spellings\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	current := map[string]string{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z ]+)` \\| `([a-z ]*[a-z])").FindAllStringSubmatch(section, -1) {
-		current[row[1]] = row[2]
-	}
-	return current
 }
 
 func findCommand(t *testing.T, words string) *cobra.Command {

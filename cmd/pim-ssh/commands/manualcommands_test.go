@@ -47,12 +47,12 @@ func callsIn(page string) []string {
 	return calls
 }
 
-// hiddenButCurrent are the commands that the help leaves out although they have no newer spelling.
+// hiddenButCurrent are the commands that any page or hint may name, although the help leaves them out.
 var hiddenButCurrent = []string{"completion", "known-hosts", "match", "version"}
 
-var errOldSpelling = errors.New("this is an old spelling, which the help no longer shows")
+var errNotInHelp = errors.New("the help does not show this")
 
-// checkCall returns an error if the CLI would reject these arguments, or if they use an old spelling. It does not run the
+// checkCall returns an error if the CLI would reject these arguments, or if they name a hidden command. It does not run the
 // command.
 func checkCall(call string) error {
 	root := Tree(testEnv())
@@ -80,7 +80,7 @@ func checkCall(call string) error {
 	}
 	for at := found; at != nil; at = at.Parent() {
 		if at.Hidden && !slices.Contains(hiddenButCurrent, at.Name()) {
-			return errOldSpelling
+			return errNotInHelp
 		}
 	}
 	return nil
@@ -102,11 +102,10 @@ func TestTheCLIAcceptsEveryCommandInTheManual(t *testing.T) {
 			for _, call := range callsIn(string(page)) {
 				total++
 				err := checkCall(call)
-				// While upgrading, readers still run a client that has only the old spellings. The other pages have the
-				// commands for provisioning.
+				// These pages have the commands for provisioning.
 				mayHide := []string{"packaging/doc/operate/upgrading.md", "packaging/doc/reference/pim-ssh.md",
 					"packaging/doc/reference/pim-ssh-page.md", "packaging/ansible/README.md"}
-				if errors.Is(err, errOldSpelling) && slices.Contains(mayHide, path) {
+				if errors.Is(err, errNotInHelp) && slices.Contains(mayHide, path) {
 					continue
 				}
 				if err != nil {
@@ -130,7 +129,7 @@ func TestCommandsAreFoundInEveryKindOfBlock(t *testing.T) {
 
 func TestWrongCommandsInAManualAreNoticed(t *testing.T) {
 	for _, call := range []string{"nothing", "audit nothing", "policy", "inbox --nothing", "policy sign", "policy check a b",
-		"join chain", "evidence verify x --deployment y", "return g-1"} {
+		"policy init"} {
 		if checkCall(call) == nil {
 			t.Errorf("pim-ssh %s is accepted", call)
 		}

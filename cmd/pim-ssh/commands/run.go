@@ -54,7 +54,7 @@ func Run(env *cli.Env, args []string) int {
 	return exitCode(err)
 }
 
-// hostFirst reorders the arguments of "pim-ssh ssh" and "pim-ssh access ssh", so that "-p 22 db1" becomes "db1 -p 22".
+// hostFirst reorders the arguments of "pim-ssh access ssh", so that "-p 22 db1" becomes "db1 -p 22".
 // openssh.MoveHostFirst does the work. This function only steps over a leading "access" or "--profile NAME".
 func hostFirst(args []string) []string {
 	command := slices.IndexFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") })

@@ -57,17 +57,8 @@ More commands:
   breakglass       get into a host when nothing else works
 Run "pim-ssh COMMAND --help" for examples and flags. Add --json for JSON output.`
 
-// onlyInReference are the subcommands that help leaves out.
-var onlyInReference = []string{
-	// Commands that a newer command has replaced.
-	"account join", "account setup", "policy apply", "policy person", "policy set", "policy withdraw",
-	// Commands meant for scripts, provisioning tools and services.
-	"host token", "policy diff", "policy draft", "policy init", "web mobile",
-}
-
-// constructor creates a command. A cobra command can have only one parent, so a command that appears in two places in
-// the tree is created twice.
-type constructor func(*cli.Env) *cobra.Command
+// onlyInReference are the subcommands that help leaves out. They are meant for scripts, provisioning tools and services.
+var onlyInReference = []string{"host token", "policy diff", "policy draft", "policy init", "web mobile"}
 
 // sshHooks returns the commands that ssh runs before each connection.
 func sshHooks(env *cli.Env) []*cobra.Command {
@@ -100,7 +91,7 @@ func Tree(env *cli.Env) *cobra.Command {
 	status := requests.StatusCommand(env)
 	roles := requests.RolesCommand(env)
 	policies := policy.Command(env)
-	policies.AddCommand(login.AddSSOCommand(env), users.PersonCommand(env), users.PruneCommand(env))
+	policies.AddCommand(login.AddSSOCommand(env), users.PruneCommand(env))
 	for _, lists := range []*cobra.Command{inbox, status, roles} {
 		lists.SuggestFor = append(lists.SuggestFor, "list", "ls")
 	}
@@ -111,32 +102,12 @@ func Tree(env *cli.Env) *cobra.Command {
 	root.AddCommand(requests.RevokeCommand(env), block.Command(env), block.UnblockCommand(env), hosts.Command(env),
 		cluster.Command(env), policies, breakglass.Command(env), firstrun.Command(env), doctor.Command(env))
 
-	// Add each subcommand to its parent, and also as a hidden top-level command. For example, `pim-ssh account whoami`
-	// was `pim-ssh whoami` in earlier releases, and both must work.
-	for noun, members := range map[*cobra.Command][]constructor{
-		accountCommand(): {login.JoinCommand, ssh.SetupCommand, users.WhoamiCommand, login.LogoutCommand, totp.Command, mobile.PasskeyCommand},
-		accessCommand(env): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, requests.RenewCommand, requests.ReviewCommand,
-			eligibility.Command},
-		audit.Command(env):  {play.Command, evidence.Command, standing.Command, report.Command},
-		alerts.Command(env): {alerts.NotifyCommand},
-	} {
-		root.AddCommand(noun)
-		for _, member := range members {
-			noun.AddCommand(member(env))
-			root.AddCommand(hidden(member(env)))
-		}
-	}
-
-	onPhone := mobile.Command(env)
+	auditing := audit.Command(env)
+	auditing.AddCommand(play.Command(env), evidence.Command(env), standing.Command(env), report.Command(env))
 	browser := web.Command(env)
-	onPhone.Use = "mobile"
-	browser.AddCommand(onPhone)
-	root.AddCommand(users.Command(env), browser, hidden(mobile.Command(env)))
-
-	for _, cmd := range []*cobra.Command{requests.WithdrawCommand(env), requests.ReturnCommand(env), block.KeyCommand(env),
-		block.SubjectCommand(env), versionCommand(env)} {
-		root.AddCommand(hidden(cmd))
-	}
+	browser.AddCommand(mobile.Command(env))
+	root.AddCommand(accountCommand(env), accessCommand(env), users.Command(env), auditing, alerts.Command(env), browser,
+		hidden(versionCommand(env)))
 	root.AddCommand(sshHooks(env)...)
 
 	for _, words := range onlyInReference {
@@ -183,13 +154,15 @@ func rootCommand(env *cli.Env) *cobra.Command {
 	return cli.Group(root)
 }
 
-func accountCommand() *cobra.Command {
-	return cli.Group(&cobra.Command{
+func accountCommand(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
 		Use:   "account",
 		Short: "see who you are, log out, and set up MFA",
 		Example: `  pim-ssh account totp enrol
   pim-ssh account whoami`,
-	})
+	}
+	cmd.AddCommand(users.WhoamiCommand(env), login.LogoutCommand(env), totp.Command(env), mobile.PasskeyCommand(env))
+	return cli.Group(cmd)
 }
 
 func accessCommand(env *cli.Env) *cobra.Command {
@@ -199,7 +172,8 @@ func accessCommand(env *cli.Env) *cobra.Command {
 		Example: `  pim-ssh access list --host db1
   pim-ssh access ssh postgres@db1`,
 	}
-	cmd.AddCommand(requests.AccessListCommand(env))
+	cmd.AddCommand(requests.AccessListCommand(env), ssh.Command(env), ssh.CertCommand(env), requests.PipelineCommand(env),
+		requests.RenewCommand(env), requests.ReviewCommand(env), eligibility.Command(env))
 	return cli.Group(cmd)
 }
 

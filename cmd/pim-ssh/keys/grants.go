@@ -28,7 +28,7 @@ import (
 // in the ssh-agent if it accepts them.
 //
 // pim-ssh creates a new key for each request, and the key is useless once the grant expires. On most machines, the
-// runtime directory is in memory and is deleted at logout. If a key disappears, `pim-ssh cert` replaces it, and the
+// runtime directory is in memory and is deleted at logout. If a key disappears, `pim-ssh access cert` replaces it, and the
 // user only has to sign once more.
 type Grants struct {
 	*client.Client
@@ -112,7 +112,7 @@ func parseKey(data []byte) crypto.Signer {
 	return private
 }
 
-// SaveGrantProof saves a grant proof (the signed request and approvals) next to the grant's key. With it, `pim-ssh ssh`
+// SaveGrantProof saves a grant proof (the signed request and approvals) next to the grant's key. With it, `pim-ssh access ssh`
 // needs no broker for as long as the certificate is valid.
 func (g Grants) SaveGrantProof(dossier broker.Dossier) error {
 	path, err := g.KeyPath(dossier.Stem())
@@ -268,7 +268,7 @@ func ReadCertificate(keyPath string) (*ssh.Certificate, error) {
 }
 
 // RemoveEnded removes the keys and certificates of grants that a broker reports as ended. This matters because ssh
-// offers every key that it finds, and servers allow only a few attempts. If the broker is wrong, `pim-ssh cert` fetches
+// offers every key that it finds, and servers allow only a few attempts. If the broker is wrong, `pim-ssh access cert` fetches
 // the certificate again.
 func (g Grants) RemoveEnded(ctx context.Context) error {
 	held, err := g.heldPrincipals()

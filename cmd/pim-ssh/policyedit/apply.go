@@ -3,7 +3,6 @@ package policyedit
 import (
 	"context"
 	"errors"
-	"regexp"
 	"strings"
 
 	"pim-ssh/broker/client"
@@ -12,7 +11,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// appliedJSON is what policy apply prints with -o json.
+// appliedJSON is what policy propose prints with --json for a signed policy file.
 type appliedJSON struct {
 	Policy statement.PolicyRef `json:"policy"`
 	Filed  int                 `json:"filed"` // number of revisions that were new to the brokers
@@ -20,16 +19,10 @@ type appliedJSON struct {
 	Announced uint64 `json:"announced,omitzero"` // a revision that takes effect only after a delay
 }
 
-// isPolicy matches the contents of a policy.yaml, but not of a signed policy file.
-var isPolicy = regexp.MustCompile(`(?m)^(version|people|roles):`)
-
 // PublishFile publishes the signed policy file whose content is data, and prints the result. The path is for messages and
 // hints.
 func PublishFile(ctx context.Context, env *cli.Env, path string, data []byte) error {
 	proofs, err := client.ParseChainFile(data)
-	if err != nil && isPolicy.Match(data) {
-		return cli.Invalid("pim-ssh policy sign "+path, "%s is an unsigned policy, not a signed policy file", path)
-	}
 	if err != nil {
 		return cli.Invalid("pim-ssh policy sign policy.yaml", "%s is not a signed policy file: %v", path, err)
 	}

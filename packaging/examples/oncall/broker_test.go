@@ -77,10 +77,10 @@ func startTrial(t *testing.T, schedules map[string]schedule) (trial, *os.Process
 	d.await(t, "ready", "READY")
 
 	output(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", d.path("key"))
-	d.pim(t, "dave", "policy", "set", "--yes", "--policy", d.path("policy.yaml"),
+	d.pim(t, "dave", "policy", "edit", "--yes", "--policy", d.path("policy.yaml"),
 		fmt.Sprintf("people.pim-ssh-oncall={keys: [%q]}", output(t, "cat", d.path("key.pub"))),
 		"groups.approvers=[bob, carol, gwen, pim-ssh-oncall]", "alerts.fast_approval.threshold=10m")
-	output(t, "pim-ssh", "account", "join", d.path("chain"), "--key", d.path("key"))
+	output(t, "pim-ssh", "login", "--no-sso", d.path("chain"), "--key", d.path("key"))
 
 	file, err := os.Create(d.path("bot.log"))
 	must(t, err)
@@ -162,10 +162,10 @@ func TestWithARealBroker(t *testing.T) {
 	}
 
 	t.Log("an approval that was refused is tried again after a new revision")
-	d.pim(t, "dave", "policy", "set", "--yes", "--policy", d.path("policy.yaml"), "roles.db-admin.second_factor={approve: totp}")
+	d.pim(t, "dave", "policy", "edit", "--yes", "--policy", d.path("policy.yaml"), "roles.db-admin.second_factor={approve: totp}")
 	refused := file("alice", "request", "db-admin@db1")
 	d.await(t, "bot.log", refused+": not approved: pim-ssh approve")
-	d.pim(t, "dave", "policy", "set", "--yes", "--policy", d.path("policy.yaml"), "roles.db-admin.second_factor=none")
+	d.pim(t, "dave", "policy", "edit", "--yes", "--policy", d.path("policy.yaml"), "roles.db-admin.second_factor=none")
 	approved(refused)
 
 	t.Log("a broker that stalls cannot delay the signature")

@@ -144,7 +144,7 @@ func (d *driver) heal(*host) {
 func (d *driver) restore(*host) {
 	file := d.newName("restore")
 	d.root("b1", "systemctl stop pim-brokerd; cd /var/lib/pim-ssh/broker; rm -rf disk raft.db events.db events snapshots")
-	d.act("dave", "cluster restore %s --identity backup.key --why fire --yes -o %s --custodian c1 --custodian c3", d.backup, file).Want(d.t, 0)
+	d.act("dave", "cluster restore %s --identity backup.key --why fire --yes --out %s --custodian c1 --custodian c3", d.backup, file).Want(d.t, 0)
 	d.Put(d.t, "b1", "/root/restore", 0o600, d.Get(d.t, "desk", "/home/dave/"+file))
 	d.root("b1", "pim-brokerd restore /root/restore; systemctl reset-failed; systemctl start pim-brokerd")
 	wait.Within(d.t, "the restored broker", waitLimit, func() bool { return d.pim("dave", "host list").Code == 0 })

@@ -79,7 +79,7 @@ func (d *driver) obtain(g *grant, command string, length time.Duration, start ti
 	g.window.until = time.Now().Add(max(0, time.Until(start)) + length + time.Second)
 	d.grants = append(d.grants, g)
 	if g.login != "" && start.IsZero() {
-		d.act(g.user, "cert %s", g.id)
+		d.act(g.user, "access cert %s", g.id)
 	}
 }
 

@@ -56,7 +56,7 @@ func (d *driver) replace(h *host) {
 
 	token := d.newName("token")
 	h.setTier(pick(d, "db", "web"))
-	d.act("dave", "host token %s --label tier=%s -o %s", h.name, h.tier, token).Want(d.t, 0)
+	d.act("dave", "host token %s --label tier=%s --out %s", h.name, h.tier, token).Want(d.t, 0)
 	if h.isRelabelled {
 		h.tier = ""
 	}

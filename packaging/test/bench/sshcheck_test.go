@@ -17,7 +17,7 @@ import (
 
 const release040 = "3b8fb2f8a6eb48abfd3b57e16787ad1001878815"
 
-// BenchmarkSSHCheck measures how much slower `pim-ssh account setup` makes each ssh command, for this checkout and for
+// BenchmarkSSHCheck measures how much slower `pim-ssh login --setup` makes each ssh command, for this checkout and for
 // 0.4.0. It alternates between the two, so that noise affects both alike.
 func BenchmarkSSHCheck(b *testing.B) {
 	source := b.TempDir()
@@ -25,8 +25,8 @@ func BenchmarkSSHCheck(b *testing.B) {
 	released := compile(b, source, "pim-ssh")
 	current := compile(b, "../../..", "pim-ssh")
 	deployment, stopBroker := startBroker(b, compile(b, source, "pim-brokerd"))
-	releasedHome := homeWithGrant(b, released, deployment)
-	currentHome := homeWithGrant(b, current, deployment)
+	releasedHome := homeWithGrant(b, released, deployment, "account", "join")
+	currentHome := homeWithGrant(b, current, deployment, "login")
 	stopBroker()
 
 	for range 5 {
@@ -83,11 +83,11 @@ func startBroker(b *testing.B, program string) (dir string, stop func()) {
 // home is the home directory of a user whose shell is bash.
 type home string
 
-func homeWithGrant(b *testing.B, program, deployment string) home {
+// homeWithGrant returns a home with a grant for web1. login is the command with which this build joins a deployment.
+func homeWithGrant(b *testing.B, program, deployment string, login ...string) home {
 	h := home(b.TempDir())
 	key := filepath.Join(deployment, "keys", "erin")
-	mustRun(b, h.command(program, "account", "join", filepath.Join(deployment, "chain"), "--key", key))
-	mustRun(b, h.command(program, "account", "setup"))
+	mustRun(b, h.command(program, append(login, filepath.Join(deployment, "chain"), "--key", key, "--setup")...))
 	mustRun(b, h.command(program, "request", "web-deploy@web1", "--why", "a benchmark"))
 	return h
 }

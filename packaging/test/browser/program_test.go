@@ -96,11 +96,11 @@ type webUI struct {
 	answered int
 }
 
-// join runs `pim-ssh join` for bob in a new home directory, and returns the environment for his further commands.
+// join runs `pim-ssh login` for bob in a new home directory, and returns the environment for his further commands.
 func (d *deployment) join() []string {
 	d.T.Helper()
 	home := d.T.TempDir()
-	join := command("pim-ssh", "join", d.path("chain"), "--person", "bob", "--key", d.writeKey("bob.key", d.PrivateKeys["bob"]))
+	join := command("pim-ssh", "login", "--no-sso", d.path("chain"), "--person", "bob", "--key", d.writeKey("bob.key", d.PrivateKeys["bob"]))
 	join.Env = []string{"HOME=" + home, "XDG_RUNTIME_DIR=" + home, "PATH=" + programs, "TZ=UTC"}
 	must(d.T, os.Chmod(home, 0o700))
 	if out, err := join.CombinedOutput(); err != nil {
@@ -134,7 +134,7 @@ func (d *deployment) startMobileServer() *browsertest.Tab {
 	certificate, key := browsertest.Certificate(d.T, mobileHost)
 	config := d.write("page.yaml", fmt.Appendf(nil, "listen: %s:8443\ncertificate: %s\nkey: %s\nchain: %s\nstate: %s\n",
 		d.address, d.write("page.crt", certificate), d.write("page.key", key), d.path("chain"), d.path("page")))
-	start(d.T, command("pim-ssh", "page", "--config", config)).find("serving")
+	start(d.T, command("pim-ssh", "web", "mobile", "--config", config)).find("serving")
 	phone := browsertest.Start(d.T, browsertest.Name{Host: mobileHost, Address: d.address}).Phone(d.T, d.passkey)
 	phone.Open(mobileOrigin)
 	return phone
@@ -150,7 +150,7 @@ func logIn(phone *browsertest.Tab) {
 	phone.Wait(`document.querySelector("#sign-out")`)
 }
 
-// invite runs `pim-ssh passkey add` as bob, and returns the enrolment link. The mobile approval server's host name does
+// invite runs `pim-ssh account passkey add` as bob, and returns the enrolment link. The mobile approval server's host name does
 // not resolve, so the command reaches it through a local proxy.
 func (d *deployment) invite() string {
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -167,7 +167,7 @@ func (d *deployment) invite() string {
 		io.Copy(caller, page)
 	}))
 	d.T.Cleanup(proxy.Close)
-	cmd := command("pim-ssh", "--no-input", "passkey", "add")
+	cmd := command("pim-ssh", "--no-input", "account", "passkey", "add")
 	cmd.Env = append(d.join(), "HTTPS_PROXY="+proxy.URL, "SSL_CERT_FILE="+d.path("page.crt"))
 	return start(d.T, cmd).find(`https://\S+/enrol/[\w-]+\s`)
 }

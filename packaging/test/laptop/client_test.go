@@ -70,8 +70,8 @@ func TestTheClientSignsJoinsAndSetsUpSSH(t *testing.T) {
 
 	run(t, "ssh-keygen -y -f dave")
 	run(t, "pim-ssh policy sign policy.yaml --first --yes --person dave --key ./dave --out chain")
-	run(t, "pim-ssh account join chain --key ./dave")
-	if out := run(t, "pim-ssh account setup"); strings.Contains(out, "the ssh in your PATH does not read") {
+	run(t, "pim-ssh login --no-sso chain --key ./dave")
+	if out := run(t, "pim-ssh login --setup --no-sso"); strings.Contains(out, "the ssh in your PATH does not read") {
 		t.Errorf("ssh does not follow the Include:\n%s", out)
 	}
 	run(t, "pim-ssh account logout")

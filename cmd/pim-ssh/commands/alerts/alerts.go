@@ -57,7 +57,7 @@ func Command(env *cli.Env) *cobra.Command {
 		}),
 	}
 	cli.RequireWhy(ack, env, &why)
-	cmd.AddCommand(ack)
+	cmd.AddCommand(ack, notifyCommand(env))
 	return cmd
 }
 

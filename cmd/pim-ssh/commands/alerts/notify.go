@@ -16,8 +16,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// NotifyCommand is pim-ssh notify.
-func NotifyCommand(env *cli.Env) *cobra.Command {
+// notifyCommand is pim-ssh alerts notify.
+func notifyCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "notify",
 		Short: "check the destinations of notifications and SIEM exports",

@@ -1,7 +1,5 @@
 // Package block implements pim-ssh block and unblock, with which an operator locks out a stolen key or a user
 // immediately. Package blocklist decides what to block, and submits it.
-//
-// Read block.go first. The older commands pim-ssh key and pim-ssh subject are in keys.go and subjects.go.
 package block
 
 import (
@@ -79,19 +77,9 @@ run pim-ssh login --fresh. Stewards cannot unblock themselves.`,
 }
 
 func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
-	typed := blocklist.Change{Lift: lift, SkipsReplaced: lift}
+	typed := blocklist.Change{Lift: lift}
 	cmd.Args = cli.OneArg("KEY or USER", "pim-ssh "+cmd.Name()+" --help")
-	addSubjectFlag(cmd, &typed)
-	attach(cmd, env, &typed, func(ctx context.Context, c *cli.Connection) error { return typed.Apply(ctx, c) })
-	return cmd
-}
-
-func addSubjectFlag(cmd *cobra.Command, typed *blocklist.Change) {
 	cmd.Flags().StringVar(&typed.Subject, "subject", "", "only the SSO identity with this `ID`, from the provider's subject claim")
-}
-
-// attach sets up cmd to fill in the change from its arguments and flags, connect to the brokers, and call run.
-func attach(cmd *cobra.Command, env *cli.Env, typed *blocklist.Change, run func(context.Context, *cli.Connection) error) {
 	cli.RequireWhy(cmd, env, &typed.Why)
 	cmd.ValidArgsFunction = cli.CompleteFirst(env, cli.Users)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -101,16 +89,10 @@ func attach(cmd *cobra.Command, env *cli.Env, typed *blocklist.Change, run func(
 				typed.Name = cli.SSOName(c.Policy(), typed.Name)
 			}
 			typed.Revisions = blocklist.CurrentAndPendingRevisions(ctx, c)
-			return run(ctx, c)
+			return typed.Apply(ctx, c)
 		})(cmd, args)
 	}
-}
-
-func listAll(ctx context.Context, c *cli.Connection) error {
-	if err := listKeys(ctx, c); err != nil || !c.SeesEverything() { // ordinary users may list only their own blocked keys
-		return err
-	}
-	return listSubjects(ctx, c)
+	return cmd
 }
 
 func connected(env *cli.Env, run func(context.Context, *cli.Connection) error) func(*cobra.Command, []string) error {

@@ -73,7 +73,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 		"keep the secret in the plugged-in security key, protected by its PIN and a touch")
 	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "do not encrypt the key; anyone who has the file can use it")
 	cmd.Flags().Var(&keyType, "key-type", "the key `TYPE`: ed25519, or ecdsa for hosts in FIPS mode")
-	cli.OutFlag(cmd, env, &out, "write the private key to `FILE`, or into that directory, with the other two files beside it")
+	cmd.Flags().StringVar(&out, "out", "", "write the private key to `FILE`, or into that directory, with the other two files beside it")
 	cmd.MarkFlagsMutuallyExclusive("security-key", "no-passphrase")
 	return cmd
 }

@@ -74,7 +74,7 @@ func kitCommand(env *cli.Env) *cobra.Command {
 	}
 
 	cmd.Flags().StringVar(&dir, "dir", "break-glass", "the kit's `DIRECTORY`, to write or to check")
-	cli.OutFlag(cmd, env, &dir, "write the kit to `DIRECTORY`; the same as --dir")
+	cmd.Flags().StringVar(&dir, "out", dir, "write the kit to `DIRECTORY`; the same as --dir")
 	cmd.Flags().BoolVar(&check, "check", false, "only check the kit in the directory, and exit with status 1 if it is stale")
 	return cmd
 }

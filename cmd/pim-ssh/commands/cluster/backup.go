@@ -93,7 +93,7 @@ never deletes files.`,
 	cmd.Flags().StringSliceVar(&to, "to", nil, "encrypt to this age public `KEY` (age1…); can be repeated")
 	cmd.Flags().StringVar(&newKey, "new-key", "", "create a secret key in `FILE`, and encrypt to it")
 	cmd.Flags().BoolVar(&isJob, "job", false, "run as pim-ssh-backup.service: also verify every broker, and copy to the archive")
-	cli.OutFlag(cmd, env, &out, "write the backup to this `FILE` or directory, instead of giving it as an argument")
+	cmd.Flags().StringVar(&out, "out", "", "write the backup to this `FILE` or directory, instead of giving it as an argument")
 	return cmd
 }
 

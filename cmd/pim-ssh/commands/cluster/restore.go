@@ -105,7 +105,7 @@ computer knows and the backup lacks.`,
 		"start the epoch with this `NUMBER` (default: the next one); use it if brokers or hosts report a later epoch")
 	set.BoolVar(&flags.finish, "finish", false, "repeat the blocks and host removals that the restore has lost")
 	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask for confirmation")
-	cli.OutFlag(cmd, env, &flags.file, "write the signed restore to `FILE` (default: restore)")
+	cmd.Flags().StringVar(&flags.file, "out", "", "write the signed restore to `FILE` (default: restore)")
 	return cmd
 }
 

@@ -27,7 +27,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/userview"
 )
 
-// Command is pim-ssh eligibility.
+// Command is pim-ssh access eligibility.
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "eligibility", Short: "review who should stay eligible for a role",
 		Long: "Run a periodic access review: decide which users should stay eligible for a role. Brokers\n" +

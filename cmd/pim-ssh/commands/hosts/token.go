@@ -73,7 +73,7 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 		"matches NAME")
 	set.StringVar(&flags.chain, "chain", "", "the signed policy `FILE`; required with --pool-key")
 	set.StringVar(&flags.expires, "expires", "24h", "how long the token is valid, as a `DURATION`")
-	cli.OutFlag(cmd, env, &flags.file, "write the token to `FILE` (default: NAME.token)")
+	cmd.Flags().StringVar(&flags.file, "out", "", "write the token to `FILE` (default: NAME.token)")
 	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels)) // fails only for an unknown flag
 	return cmd
 }

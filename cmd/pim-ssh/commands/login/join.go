@@ -8,9 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
@@ -26,38 +23,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/sso"
 )
 
-// joinJSON is what `join -o json` prints.
+// joinJSON is what login prints with --json if it does not use SSO.
 type joinJSON struct {
 	Deployment statement.Hash      `json:"deployment"`
 	Policy     statement.PolicyRef `json:"policy"`
 	Person     statement.Person    `json:"person,omitzero"` // empty before the first SSO login
-}
-
-// JoinCommand is pim-ssh account join, the older spelling of pim-ssh login --no-sso.
-func JoinCommand(env *cli.Env) *cobra.Command {
-	var o options
-	cmd := &cobra.Command{
-		Use:     "join CHAINFILE",
-		Short:   "connect this computer to your company's pim-ssh",
-		Example: "  pim-ssh account join chain --setup",
-		Args:    cli.OneArg("CHAINFILE", "ask a steward for the signed policy file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			o.file = args[0]
-			data, err := o.readSignedPolicy(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return joinByKey(cmd.Context(), env, o, data)
-		},
-	}
-	o.addJoinFlags(cmd.Flags())
-	return cmd
-}
-
-func (o *options) addJoinFlags(flags *pflag.FlagSet) {
-	flags.StringVar((*string)(&o.user), "user", "", "your `USER` name in the policy (default: the owner of your keys)")
-	flags.StringVar(&o.key, "key", "", "use `KEY`: a file, or the SHA256:… fingerprint of a key in the ssh-agent")
-	flags.BoolVar(&o.setup, "setup", false, "also configure ssh to use your grants")
 }
 
 // cutAddress parses an argument of the form HASH@ADDRESS. HASH identifies a policy revision, and ADDRESS is the broker
@@ -207,7 +177,7 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 	if err != nil {
 		env.Term.Warn("%s", err)
 		return nil, settings, broker.Refusef(broker.KindOf(unlisted), "ask a steward for the current file (from pim-ssh "+
-			"policy chain -o chain), or: "+keys.Hint,
+			"policy chain --out chain), or: "+keys.Hint,
 			"%v; the file ends at revision %d, and no broker provided a newer one", unlisted, known)
 	}
 

@@ -23,11 +23,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Command is pim-ssh web mobile. The systemd unit runs it by its old name, pim-ssh page.
+// Command is pim-ssh web mobile.
 func Command(env *cli.Env) *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
-		Use:   "page",
+		Use:   "mobile",
 		Short: "run the mobile approval server",
 		Long: "Approvers use this server to read verified requests on their phones, and to approve, deny or revoke\n" +
 			"with a passkey. It serves the URL under page: in the policy, over TLS, until it is stopped.\n\n" +

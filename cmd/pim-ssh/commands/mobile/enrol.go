@@ -62,7 +62,7 @@ func (s *server) draftTrial(_ http.ResponseWriter, r *http.Request) (reply, erro
 	return reply{Challenge: trialDraft(i).Challenge(), Ticket: sealed, Credential: id}, err
 }
 
-// enrol verifies a new passkey's test signature, and then sends the public key to the waiting pim-ssh passkey add
+// enrol verifies a new passkey's test signature, and then sends the public key to the waiting pim-ssh account passkey add
 // command.
 func (s *server) enrol(w http.ResponseWriter, r *http.Request) (reply, error) {
 	i := s.invitations.find(r.PathValue("code"))

@@ -14,10 +14,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// invitationLife is how long pim-ssh passkey add waits for the phone.
+// invitationLife is how long pim-ssh account passkey add waits for the phone.
 const invitationLife = 5 * time.Minute
 
-// An invitation lets a phone create one passkey, if it knows the invitation's secret code. The command "pim-ssh passkey
+// An invitation lets a phone create one passkey, if it knows the invitation's secret code. The command "pim-ssh account passkey
 // add" opens the invitation and waits to receive the passkey's public key. The invitation ends if that command
 // disconnects.
 //
@@ -28,7 +28,7 @@ type invitation struct {
 	made   chan statement.Key // receives the passkey; closed if a newer invitation replaces this one
 }
 
-// invitationPath returns the URL path that "pim-ssh passkey add" requests in order to open an invitation.
+// invitationPath returns the URL path that "pim-ssh account passkey add" requests in order to open an invitation.
 //
 // The command authenticates by signing this path, with the same kind of message that it uses to read from brokers
 // (statement.Read). This server cannot replay that signature to read from the brokers, because they have no such path.
@@ -79,7 +79,7 @@ func (is *invitations) remove(i *invitation) bool {
 	return waits
 }
 
-// invite handles the HTTP request with which "pim-ssh passkey add" opens an invitation. It sends the response headers
+// invite handles the HTTP request with which "pim-ssh account passkey add" opens an invitation. It sends the response headers
 // at once, and keeps the response open. When a phone has created a passkey, it sends the public key as the body.
 func (s *server) invite(w http.ResponseWriter, r *http.Request) {
 	person, err := s.inviter(r)

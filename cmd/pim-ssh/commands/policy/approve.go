@@ -97,25 +97,6 @@ func declineCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func withdrawCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:     "withdraw",
-		Short:   "withdraw the revision that you proposed",
-		Example: "  pim-ssh policy withdraw",
-		Args:    cli.NoArgs("pim-ssh policy withdraw"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, p, err := connectToProposal(cmd.Context(), env, "")
-			if err != nil {
-				return err
-			}
-			if p.By != c.Person() {
-				return cli.Denied(policyedit.DeclineHint, "%s proposed revision %d, not you", p.By, p.Next.Revision)
-			}
-			return decline(cmd.Context(), c, p, "")
-		},
-	}
-}
-
 func decline(ctx context.Context, c *cli.Connection, p *client.Proposal, why string) error {
 	if err := policyedit.CheckSteward(c); err != nil {
 		return err

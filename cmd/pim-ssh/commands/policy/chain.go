@@ -21,7 +21,7 @@ type chainJSON struct {
 
 func chainCommand(env *cli.Env) *cobra.Command {
 	var path string
-	var proposed, whole bool
+	var proposed bool
 	cmd := &cobra.Command{
 		Use:   "chain",
 		Short: "export the signed policy file for a new user or broker",
@@ -31,17 +31,16 @@ func chainCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh policy chain --out chain",
 		Args:    cli.NoArgs("pim-ssh policy chain --out chain"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return writeChain(cmd.Context(), env, path, proposed, whole)
+			return writeChain(cmd.Context(), env, path, proposed)
 		},
 	}
-	cli.OutFlag(cmd, env, &path, "write the signed policy to `FILE` instead of standard output")
+	cmd.Flags().StringVar(&path, "out", "", "write the signed policy to `FILE` instead of standard output")
 	cmd.Flags().BoolVar(&proposed, "proposed", false, "include the revision that is waiting, for "+
 		"custodians who sign a file")
-	cmd.Flags().BoolVar(&whole, "whole", false, "do not pack a long history, so that releases before 0.5.0 can read it")
 	return cmd
 }
 
-func writeChain(ctx context.Context, env *cli.Env, path string, proposed, whole bool) error {
+func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) error {
 	connect := env.ConnectOrOffline
 	if proposed {
 		connect = env.Connect
@@ -52,9 +51,6 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed, whole 
 	}
 
 	proofs := c.Chain().Export()
-	if whole {
-		proofs = c.Chain().Proofs()
-	}
 	if proposed {
 		next, err := nextToSign(ctx, c)
 		if err != nil {

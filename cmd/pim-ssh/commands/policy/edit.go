@@ -36,22 +36,12 @@ func editCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-const setExample = "pim-ssh policy edit stewards.threshold=2"
-
-// setCommand is "pim-ssh policy set KEY=VALUE", the old name of "pim-ssh policy edit KEY=VALUE".
-func setCommand(env *cli.Env) *cobra.Command {
-	cmd := editCommand(env)
-	cmd.Use = "set KEY=VALUE..."
-	cmd.Args = cli.SomeArgs("KEY=VALUE", setExample)
-	return cmd
-}
-
 func set(ctx context.Context, env *cli.Env, flags cli.EditFlags, settings []string) error {
 	// Also accept "KEY VALUE" as two arguments, like git config.
 	if len(settings) == 2 && !strings.Contains(settings[0]+settings[1], "=") {
 		settings = []string{settings[0] + "=" + settings[1]}
 	}
-	if err := policyedit.CheckSettings(settings, setExample+"; to name a file, use --policy"); err != nil {
+	if err := policyedit.CheckSettings(settings, "pim-ssh policy edit stewards.threshold=2; to name a file, use --policy"); err != nil {
 		return err
 	}
 	c, err := env.Connect(ctx)

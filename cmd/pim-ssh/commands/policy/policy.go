@@ -17,9 +17,9 @@ func Command(env *cli.Env) *cobra.Command {
 			"change takes effect once enough stewards, the users who sign the policy, have signed it.",
 		Example: "  pim-ssh policy edit\n\n  # Publish a file from git\n  pim-ssh policy propose policy.yaml"}
 	cmd.AddCommand(editCommand(env), initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
-		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env), withdrawCommand(env),
-		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), draftCommand(env),
-		stopCommand(env), statusCommand(env), setCommand(env), requireMFACommand(env), addAdminRolesCommand(env))
+		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env),
+		chainCommand(env), showCommand(env), logCommand(env), draftCommand(env),
+		stopCommand(env), statusCommand(env), requireMFACommand(env), addAdminRolesCommand(env))
 	return cli.Group(cmd)
 }
 

@@ -61,7 +61,7 @@ func (f showFormat) Set(name string) error {
 	case "json":
 		*f.format = cli.JSON
 	default:
-		return errors.New("the formats are yaml and json; to write a file, use --out")
+		return errors.New("the formats are yaml and json")
 	}
 	return nil
 }

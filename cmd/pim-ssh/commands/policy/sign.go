@@ -3,7 +3,6 @@ package policy
 import (
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/policyedit"
 )
@@ -46,23 +45,6 @@ func signCommand(env *cli.Env) *cobra.Command {
 	set.StringVar(&flags.Custodian, "custodian", "", custodianUsage)
 	flags.AddIfRevision(cmd)
 	flags.AddProposeFlags(cmd)
-	cli.OutFlag(cmd, env, &flags.Out, "write the signed policy to `FILE` (default: policy.chain)")
+	cmd.Flags().StringVar(&flags.Out, "out", "", "write the signed policy to `FILE` (default: policy.chain)")
 	return cmd
-}
-
-func applyCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:   "apply CHAINFILE",
-		Short: "publish a signed policy file to the brokers",
-		Example: "  pim-ssh policy sign policy.yaml --out chain\n" +
-			"  pim-ssh policy apply chain",
-		Args: cli.OneArg("CHAINFILE", "pim-ssh policy sign policy.yaml"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			data, err := bounded.ReadSigned(args[0])
-			if err != nil {
-				return cli.Invalid("pim-ssh policy sign policy.yaml", "%v", err)
-			}
-			return policyedit.PublishFile(cmd.Context(), env, args[0], data)
-		},
-	}
 }

@@ -22,7 +22,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// PipelineCommand is pim-ssh pipeline.
+// PipelineCommand is pim-ssh access pipeline.
 func PipelineCommand(env *cli.Env) *cobra.Command {
 	var job sso.Job
 	request := requestflow.RequestFlags{CleansUp: true}
@@ -130,7 +130,7 @@ func requestAndRun(ctx context.Context, c *cli.Connection, body statement.Reques
 	return err
 }
 
-// setUpSSHForJob configures ssh for a CI job, like pim-ssh setup, but prints only warnings.
+// setUpSSHForJob configures ssh for a CI job, like pim-ssh login --setup, but prints only warnings.
 func setUpSSHForJob(ctx context.Context, env *cli.Env) error {
 	terminal := env.Term
 	defer func() { env.Term = terminal }()

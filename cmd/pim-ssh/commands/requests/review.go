@@ -20,7 +20,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// ReviewCommand is pim-ssh review.
+// ReviewCommand is pim-ssh access review.
 func ReviewCommand(env *cli.Env) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{

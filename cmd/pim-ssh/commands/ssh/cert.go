@@ -12,7 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/openssh"
 )
 
-// certJSON is what `cert -o json` prints.
+// certJSON is what `access cert -o json` prints.
 type certJSON struct {
 	Grant       broker.GrantID `json:"grant"`
 	Where       string         `json:"where"` // "ssh-agent" or the path of the private key

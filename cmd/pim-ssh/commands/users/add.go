@@ -10,9 +10,6 @@ import (
 	"pim-ssh/cmd/pim-ssh/invitation"
 )
 
-// subjectUsage is the help text of --subject.
-const subjectUsage = "the user's identity at an identity provider, as `ISSUER=SUBJECT` or ISSUER=none"
-
 func addCommand(env *cli.Env) *cobra.Command {
 	var o invitation.AddOptions
 	var hosts []string
@@ -63,7 +60,7 @@ func addCommand(env *cli.Env) *cobra.Command {
 	flags.StringVar(&o.Keys, "keys", "", "add the public keys in `FILE`, or with - in standard input, instead of inviting the user")
 	flags.StringVar(&o.Passkey, "passkey", "", "add the `PASSKEY` that pim-ssh account passkey add printed")
 	flags.BoolVar(&o.Admin, "admin", false, "give the user all your own duties, groups and roles, except those limited to dates or hosts")
-	flags.StringArrayVar(&o.Subjects, "subject", nil, subjectUsage)
+	flags.StringArrayVar(&o.Subjects, "subject", nil, "the user's identity at an identity provider, as `ISSUER=SUBJECT` or ISSUER=none")
 	flags.BoolVar(&o.Steward, "steward", false, "make the user only a steward, and an operator unless that is a role")
 	flags.StringVar(&o.Account, "account", "", "the user's own `ACCOUNT` on hosts (default: NAME)")
 	flags.BoolVar(&o.SecurityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")

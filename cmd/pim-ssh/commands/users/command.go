@@ -9,6 +9,6 @@ import (
 // Command is pim-ssh user.
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "user", Short: "list, invite and remove users", Example: "  pim-ssh user list\n  pim-ssh user add bob"}
-	cmd.AddCommand(addCommand(env), listCommand(env), showCommand(env), removeCommand(env, true))
+	cmd.AddCommand(addCommand(env), listCommand(env), showCommand(env), removeCommand(env))
 	return cli.Group(cmd)
 }

@@ -28,11 +28,13 @@ func PruneCommand(env *cli.Env) *cobra.Command {
 			"  pim-ssh policy propose policy.yaml",
 		Args: cli.NoArgs("pim-ssh policy prune --policy FILE"),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
-			apply := change.editFile
+			edit := func() error { return change.prune(ctx, c) }
+			var err error
 			if policyedit.HasNoSource(env, change.flags.Path) {
-				apply = change.publish
+				err = change.proposeChange(ctx, c, edit)
+			} else {
+				err = change.editFile(ctx, env, edit)
 			}
-			err := apply(ctx, env, func() error { return change.prune(ctx, c) })
 			switch isUnchanged := errors.Is(err, errNothingToPrune); {
 			case len(change.unpruned) > 0 && (err == nil || isUnchanged):
 				return cli.Invalid("remove the role, or name other users: pim-ssh policy edit",

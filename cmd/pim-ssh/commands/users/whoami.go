@@ -20,7 +20,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/totpcode"
 )
 
-// whoamiJSON is what `whoami -o json` prints: the user according to the verified policy.
+// whoamiJSON is what `account whoami -o json` prints: the user according to the verified policy.
 type whoamiJSON struct {
 	Person     statement.Person     `json:"person"`
 	Account    statement.Account    `json:"account"`

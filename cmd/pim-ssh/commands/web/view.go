@@ -151,7 +151,7 @@ func someOf(notes []string) []string {
 func problemOf(err error) *layout.Problem {
 	p := &layout.Problem{Text: err.Error()}
 	if refused, is := errors.AsType[*broker.Error](err); is {
-		p.Hint = cli.Hint(refused)
+		p.Hint = refused.Hint
 	}
 	return p
 }

@@ -235,7 +235,7 @@ func (pc *computer) try(format string, args ...any) (o outcome) {
 func (pc *computer) learnOfNewBrokers(refused outcome) {
 	if pc != pc.c.bestInformed && strings.Contains(refused.stderr, "if the brokers have new keys") {
 		pc.c.bestInformed.do("policy chain --out chain")
-		pc.start("account join chain").wait()
+		pc.start("login --no-sso chain").wait()
 	}
 }
 

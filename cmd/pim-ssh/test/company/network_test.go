@@ -109,6 +109,6 @@ func (c *company) renumberBroker() {
 	b.stop()
 	b.listenAt(c.newAddress() + ":7443")
 	b.start()
-	c.withoutOverlap(func() { c.revise(c.otherSteward(""), "policy set brokers.%s.address=%s", b.name, b.address) })
+	c.withoutOverlap(func() { c.revise(c.otherSteward(""), "policy edit brokers.%s.address=%s", b.name, b.address) })
 	c.checkCluster()
 }

@@ -93,7 +93,7 @@ func (c *company) setUp(hasDelay bool) {
 	dave.do("policy chain --out chain")
 	zoe.logIn("login chain")
 	for _, name := range others {
-		c.as(name).do("account join chain")
+		c.as(name).do("login --no-sso chain")
 	}
 	c.must(os.Mkdir("backups", 0o700))
 	c.history.eligible = map[string][]period{}

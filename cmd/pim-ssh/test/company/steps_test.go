@@ -149,14 +149,14 @@ func (c *company) blockAndRemove(steward *computer, name string, last access) {
 	if c.paired != nil && strings.Contains(removed.stderr, "was not updated") { // a removal does not wait for the other step
 		c.markReached("a removal leaves policy.yaml to the steward")
 		c.pause(stepNeedsQuiet)
-		steward.try("policy person remove %s", name)
+		steward.try("user remove %s --propose=false", name)
 	}
 }
 
 func (c *company) handover() {
 	successor := c.otherSteward(c.operator).owner
 	c.successor = successor
-	c.revise(c.otherSteward(""), "policy set roles.operator.eligible=[%s]", successor)
+	c.revise(c.otherSteward(""), "policy edit roles.operator.eligible=[%s]", successor)
 	c.handOverTo(successor)
 	c.successor = ""
 }
@@ -501,7 +501,7 @@ func (c *company) restoreFrom(arguments string, lostSince time.Time) {
 		return h.ledger.Snapshot().Chain.Ref().Hash.String() == c.newestRevision
 	})
 	if c.hasDelay || !isOnAHost { // the manual tells the operator to fetch the newest policy in these cases
-		operator.do("account join CHAINFILE")
+		operator.do("login --no-sso CHAINFILE")
 	}
 	epoch := filepath.Join(c.dir, c.newName("epoch"))
 	signed := operator.do(`cluster restore %s --identity ../backup.key --custodian c1 --custodian c2 --why "disks lost" --out %s`,

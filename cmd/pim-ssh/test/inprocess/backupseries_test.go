@@ -43,7 +43,7 @@ func TestBackupsAddToTheOneBefore(t *testing.T) {
 	backUp := []string{"cluster", "backup", dir, "--to", key.Recipient().String()}
 	restore := func(code int, says, from string) {
 		t.Helper()
-		want(code, says, "cluster", "restore", from, "--identity", identity, "--why", "fire", "--yes", "-o",
+		want(code, says, "cluster", "restore", from, "--identity", identity, "--why", "fire", "--yes", "--out",
 			filepath.Join(t.TempDir(), "made"), "-o", "json")
 	}
 

@@ -220,7 +220,7 @@ func (s *deployment) join(u *clitest.User, person statement.Person) {
 	chain, err := client.FormatChainFile(s.chain.Proofs())
 	s.must(err)
 	s.must(os.WriteFile(filepath.Join(u.Dir, "chain"), chain, 0o600))
-	if out, stderr, code := u.Run("join", filepath.Join(u.Dir, "chain"), "--person", string(person)); code != 0 {
+	if out, stderr, code := u.Run("login", "--no-sso", filepath.Join(u.Dir, "chain"), "--person", string(person)); code != 0 {
 		s.t.Fatalf("join: exit %d\n%s%s", code, out, stderr)
 	}
 }

@@ -43,8 +43,8 @@ func TestRootWritesNothingInAnotherUsersHome(t *testing.T) {
 		}
 		return l.Text()
 	}
-	for _, command := range []string{"init " + line(invite.Broker), "login " + line(invite.User), "account join " + os.DevNull,
-		"setup", "setup --remove", "logout", "status", "access ssh db1"} {
+	for _, command := range []string{"init " + line(invite.Broker), "login " + line(invite.User), "login --no-sso " + os.DevNull,
+		"login --setup --no-sso", "login --remove", "account logout", "status", "access ssh db1"} {
 		if !isRefused(command) {
 			t.Errorf("%s is not refused", command)
 		}

@@ -53,7 +53,7 @@ func startProxiedBroker(t *testing.T) *proxiedBroker {
 	p.must(err)
 	stop := p.runBroker("dev", "--dir", dir, "--listen", "127.0.0.1:"+publicPort)
 	p.must(clitest.WaitFor(func() bool { return clitest.Exists(filepath.Join(dir, "ready")) }))
-	p.want(p.dave, 0, "", "join", filepath.Join(dir, "chain"), "--key", filepath.Join(dir, "keys", "dave"))
+	p.want(p.dave, 0, "", "login", "--no-sso", filepath.Join(dir, "chain"), "--key", filepath.Join(dir, "keys", "dave"))
 	stop()
 
 	p.chain, err = client.ReadChain(p.read(filepath.Join(dir, "chain")))

@@ -91,7 +91,7 @@ func TestClusterRemoveNamesTheTypedBroker(t *testing.T) {
 // A broker has to prove an identity that the pinned policy lists, before it gets a byte of a statement.
 func TestWrongBrokerKeyIsRefused(t *testing.T) {
 	o := startHostileBroker(t, func(s *deployment) ed25519.PrivateKey { return clitest.NewKey(s.t) })
-	out, stderr, code := o.user("alice").Run("whoami")
+	out, stderr, code := o.user("alice").Run("account", "whoami")
 	if code != 69 || out != "" {
 		t.Errorf("exit %d, want 69\n%s%s", code, out, stderr)
 	}

@@ -93,7 +93,7 @@ func TestRestoreUsesTheOperatorsClock(t *testing.T) {
 	file, identity := b.backup(dave.Dir, b.checkpoint())
 	made := filepath.Join(dave.Dir, "made")
 	out, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "a clock ran ahead",
-		"--yes", "-o", made)
+		"--yes", "--out", made)
 	if code != 0 || !strings.Contains(stderr, "a broker's clock was ahead") {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}
@@ -117,7 +117,7 @@ func TestRestoreUsesTheNewestPinnedPolicy(t *testing.T) {
 	dave := s.userWithChain(next, "dave")
 	file, identity := b.backup(dave.Dir, b.checkpoint())
 	made := filepath.Join(dave.Dir, "made")
-	if out, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "-o",
+	if out, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "--out",
 		made); code != 0 {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}
@@ -144,7 +144,7 @@ func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
 	dave := s.userWithChain(next, "dave")
 	file, identity := b.backup(dave.Dir, b.checkpoint())
 	made := filepath.Join(dave.Dir, "made")
-	if out, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "-o",
+	if out, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "--out",
 		made); code != 0 {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}
@@ -205,7 +205,7 @@ func TestRestoreHasTheEndOfItsBackupInAFieldIfEveryoneReadsThat(t *testing.T) {
 			dave := s.user("dave")
 			file, identity := b.backup(dave.Dir, b.checkpoint())
 			made := filepath.Join(dave.Dir, "made")
-			if out, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "-o",
+			if out, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "--out",
 				made); code != 0 {
 				t.Fatalf("exit %d\n%s%s", code, out, stderr)
 			}
@@ -231,7 +231,7 @@ func TestRestoreRefusesABackupThatContradictsWhatWasSeen(t *testing.T) {
 	restore := func(to string, more ...string) (string, int) {
 		file, identity := b.backup(dave.Dir, b.checkpoint())
 		_, stderr, code := dave.Run(append([]string{"cluster", "restore", file, "--identity", identity, "--why", "fire",
-			"--yes", "-o", filepath.Join(dave.Dir, to)}, more...)...)
+			"--yes", "--out", filepath.Join(dave.Dir, to)}, more...)...)
 		return stderr, code
 	}
 	if stderr, code := restore("older"); code != 0 || !strings.Contains(stderr, "(at least ") {
@@ -269,7 +269,7 @@ func TestRestoreRefusesAPolicyWithoutAVotingBroker(t *testing.T) {
 	s.chain = listing("c1", "c2")
 	dave := s.user("dave")
 	file, identity := b.backup(dave.Dir, b.checkpoint())
-	restore := []string{"cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "-o",
+	restore := []string{"cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "--out",
 		filepath.Join(dave.Dir, "made")}
 	state := filepath.Join(dave.Env["XDG_STATE_HOME"], "pim-ssh", "chain")
 	_, stderr, code := dave.Run(restore...)
@@ -317,7 +317,7 @@ func TestRestoreRefusesAForgedBackup(t *testing.T) {
 		b, head := c.make()
 		file, identity := b.backup(dave.Dir, head)
 		out, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes",
-			"-o",
+			"--out",
 			filepath.Join(dave.Dir, "made"))
 		if code != 1 || !strings.Contains(stderr, c.says) {
 			t.Errorf("one that %s: exit %d, want %q\n%s%s", does, code, c.says, out, stderr)

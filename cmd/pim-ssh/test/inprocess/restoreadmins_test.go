@@ -66,7 +66,7 @@ func (r *laterRestore) restore(hours time.Duration, wantCode int, want string, k
 	dave.Now = func() time.Time { return time.Now().Add(hours * time.Hour) }
 	file, identity := r.backup(dave.Dir, r.checkpoint())
 	made := filepath.Join(dave.Dir, "made")
-	_, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "-o", made)
+	_, stderr, code := dave.Run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "--out", made)
 	if code != wantCode || !strings.Contains(stderr, want) {
 		r.t.Fatalf("exit %d, want %d and %q:\n%s", code, wantCode, want, stderr)
 	}

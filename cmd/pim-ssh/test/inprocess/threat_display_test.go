@@ -72,7 +72,7 @@ func TestThreatAnOwnedBrokerHidesNoStandingPrivilege(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			o.standing = try.shown
-			out, stderr, code := frank.Run("standing", "--check")
+			out, stderr, code := frank.Run("audit", "standing", "--check")
 			if (code == 0) != (try.want == "") || !strings.Contains(out+stderr, try.want) {
 				t.Errorf("exit %d, want %q in\n%s%s", code, try.want, out, stderr)
 			}

@@ -40,7 +40,7 @@ func (s *script) revise(ts *testscript.TestScript, _ bool, args []string) {
 	s.as(ts, false, []string{"dave"})
 	ts.Check(ts.Exec("pim-ssh", "policy", "sign", revised, "--yes", "--if-revision", s.newestRevision(ts),
 		"--out", filepath.Join(s.work, "revised.chain")))
-	ts.Check(ts.Exec("pim-ssh", "policy", "apply", filepath.Join(s.work, "revised.chain")))
+	ts.Check(ts.Exec("pim-ssh", "policy", "propose", filepath.Join(s.work, "revised.chain")))
 	for key, value := range environment {
 		ts.Setenv(key, value)
 	}

@@ -262,7 +262,7 @@ func (s *script) as(ts *testscript.TestScript, _ bool, args []string) {
 	}
 	ts.Setenv("SSH_AUTH_SOCK", u.socket)
 	if chain := filepath.Join(s.work, "dev", "chain"); !isKnown && clitest.Exists(chain) {
-		ts.Check(ts.Exec("pim-ssh", "join", chain))
+		ts.Check(ts.Exec("pim-ssh", "login", "--no-sso", chain))
 	}
 }
 

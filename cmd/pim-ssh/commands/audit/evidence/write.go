@@ -22,7 +22,7 @@ import (
 
 const example = "pim-ssh audit evidence g-k7q2 --out INC-42"
 
-// Command is pim-ssh evidence.
+// Command is pim-ssh audit evidence.
 func Command(env *cli.Env) *cobra.Command {
 	var selection auditlog.SelectionFlags
 	var dir string
@@ -67,7 +67,7 @@ grants.`,
 
 	selection.Add(cmd)
 	auditlog.AddArchiveFlag(cmd, env)
-	cli.OutFlag(cmd, env, &dir, "write the evidence to this new `FOLDER`")
+	cmd.Flags().StringVar(&dir, "out", "", "write the evidence to this new `FOLDER`")
 	cmd.Flags().BoolVar(&allReports, "all-reports", false,
 		"include the hosts' reports about other users in that time, to prove that no report is missing")
 	auditlog.AddRequireCompleteFlag(cmd, &requireComplete)

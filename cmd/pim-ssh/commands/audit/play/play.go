@@ -13,7 +13,7 @@ import (
 
 const example = "pim-ssh audit play g-k7q2 --identity recordings.key"
 
-// Command is pim-ssh play.
+// Command is pim-ssh audit play.
 func Command(env *cli.Env) *cobra.Command {
 	var selection auditlog.SelectionFlags
 	var o playback.Options

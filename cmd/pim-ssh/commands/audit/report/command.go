@@ -46,7 +46,7 @@ func Command(env *cli.Env) *cobra.Command {
 	auditlog.AddDirFlag(cmd, &dir)
 	auditlog.AddArchiveFlag(cmd, env)
 	auditlog.AddRequireCompleteFlag(cmd, &requireComplete)
-	cli.OutFlag(cmd, env, &file, "write the report to `FILE` (default: report-PERIOD.html)")
+	cmd.Flags().StringVar(&file, "out", "", "write the report to `FILE` (default: report-PERIOD.html)")
 	return cmd
 }
 
