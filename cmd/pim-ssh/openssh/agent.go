@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
@@ -21,22 +22,13 @@ import (
 // So after setup, certificates are not added to the ssh-agent by default. If some are there anyway, ssh is told to skip
 // them when it logs in to an enrolled host without a grant.
 
-// noAgentPath returns the path of the marker file that keeps certificates out of the ssh-agent, or "" if there is no
-// home directory.
-func noAgentPath(env *cli.Env) string {
-	path, _ := env.StatePath("no-agent")
-	return path
-}
-
-func usesAgent(env *cli.Env) bool { return !filecheck.Exists(noAgentPath(env)) }
-
 // chooseAgent saves whether certificates are added to the ssh-agent. When turning that off, it also removes from the
 // ssh-agent every grant certificate that has a copy on disk.
 func chooseAgent(c *cli.Connection, use bool) error {
 	if use {
-		return os.RemoveAll(noAgentPath(c.Env))
+		return os.RemoveAll(grants.NoAgentPath(c.Env))
 	}
-	if err := cli.WriteFile(noAgentPath(c.Env), nil, 0o600); err != nil {
+	if err := cli.WriteFile(grants.NoAgentPath(c.Env), nil, 0o600); err != nil {
 		return err
 	}
 	saved, err := c.Grants.Saved()

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
@@ -103,7 +104,7 @@ func savedIdentity(c *cli.Connection, host client.Host, account statement.Accoun
 // collectIdentity chooses one of the grants that the brokers list, and fetches its certificate.
 func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	account statement.Account) (identity, error) {
-	live, err := OwnGrants(ctx, c)
+	live, err := grants.Own(ctx, c)
 	if err != nil {
 		return identity{}, err
 	}
@@ -139,7 +140,7 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 		return id.withSpare(c, saved, host), nil
 	}
 
-	if _, _, err := CollectCertificate(ctx, c, r); err != nil {
+	if _, _, err := grants.CollectCertificate(ctx, c, r); err != nil {
 		return identity{}, err
 	}
 	path, err := c.Grants.KeyPath(r.Grant.Stem)

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -232,7 +233,7 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 	roles := slices.DeleteFunc(rolesOpening(c, host, account), func(name statement.RoleName) bool {
 		return c.Policy().Roles[name].CommandsOnly
 	})
-	pending, err := FindPending(ctx, c, func(r client.Request) bool {
+	pending, err := grants.FindPending(ctx, c, func(r client.Request) bool {
 		selected := policy.Selector{Names: r.Hosts, Labels: r.Labels}.Selects(host.Token.Name, host.Token.Labels)
 		return selected && !r.IsCommand() && r.At <= c.Clock() && slices.Contains(roles, r.Role)
 	})
@@ -240,7 +241,7 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 		return identity{}, err
 	}
 	if pending != nil {
-		noGrant = pendingError(*pending, emergencyHint(c, host, account))
+		noGrant = grants.PendingError(*pending, emergencyHint(c, host, account))
 	}
 
 	if !prompts {

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
@@ -196,7 +197,7 @@ func RemoveSetup(env *cli.Env) error {
 	included, errIncluded := includedPath(env)
 	former, errFormer := formerIncludedPath(env)
 	if err := errors.Join(errIncluded, errFormer, os.RemoveAll(included), os.RemoveAll(former),
-		os.RemoveAll(included+spareSuffix), os.RemoveAll(included+copySuffix), os.RemoveAll(noAgentPath(env))); err != nil {
+		os.RemoveAll(included+spareSuffix), os.RemoveAll(included+copySuffix), os.RemoveAll(grants.NoAgentPath(env))); err != nil {
 		return err
 	}
 

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/openssh"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
@@ -30,7 +30,7 @@ func DraftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	if r.IsCommand() {
 		return body, broker.Refuse(broker.Invalid, "command-not-extended", r.GrantID())
 	}
-	if err := openssh.CheckUsable(c, r); err != nil {
+	if err := grants.CheckUsable(c, r); err != nil {
 		return body, err
 	}
 
@@ -93,7 +93,7 @@ func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []str
 	if last := cmp.Or(covering.last(c.Clock()), related.last(c.Clock())); last != nil {
 		id = string(last.GrantID())
 	}
-	r, err := openssh.FindGrant(ctx, c, id)
+	r, err := grants.Find(ctx, c, id)
 	return r, related, err
 }
 

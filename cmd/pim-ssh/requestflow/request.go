@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/hostview"
 	"pim-ssh/cmd/pim-ssh/keys"
 	"pim-ssh/cmd/pim-ssh/openssh"
@@ -254,7 +255,7 @@ func (f RequestFlags) remainingWait(c *cli.Connection, r client.Request) (time.D
 // FindPending returns the user's identical pending request, if any. A different start, duration or reason makes it a
 // new request, because approvers have to see that.
 func FindPending(ctx context.Context, c *cli.Connection, body statement.Request) (*client.Request, error) {
-	return openssh.FindPending(ctx, c, func(r client.Request) bool { return requestsTheSame(r.Request, body) })
+	return grants.FindPending(ctx, c, func(r client.Request) bool { return requestsTheSame(r.Request, body) })
 }
 
 func requestsTheSame(a, b statement.Request) bool {
@@ -378,9 +379,9 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 
 	var where string
 	if private == nil {
-		_, where, err = openssh.CollectCertificate(ctx, c, granted)
+		_, where, err = grants.CollectCertificate(ctx, c, granted)
 	} else {
-		_, where, err = openssh.CollectCertificateFor(ctx, c, granted, private)
+		_, where, err = grants.CollectCertificateFor(ctx, c, granted, private)
 	}
 	if err != nil {
 		return errors.Join(err, saveKey(c, r, private))

@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/openssh"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/requestflow"
 )
 
@@ -56,7 +56,7 @@ func RevokeCommand(env *cli.Env) *cobra.Command {
   # Give slow hosts two minutes to confirm
   pim-ssh revoke g-7k2mq --wait 2m`,
 		Args:              cli.OneArg("ID", "pim-ssh access list"),
-		ValidArgsFunction: cli.CompleteIDs(env, openssh.AllGrants),
+		ValidArgsFunction: cli.CompleteIDs(env, grants.All),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
 			return requestflow.EndByID(ctx, c, statement.Revoke, args[0], flags)
 		}),

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/openssh"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/requestflow"
 )
 
@@ -34,7 +34,7 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 
-	takeID(env, cmd, "pim-ssh status", openssh.OwnGrants, nil, func(ctx context.Context, c *cli.Connection, id string) error {
+	takeID(env, cmd, "pim-ssh status", grants.Own, nil, func(ctx context.Context, c *cli.Connection, id string) error {
 		body, err := requestflow.DraftExtension(ctx, c, id, hosts, flags)
 		if err != nil { // only now, because an ID can begin with 2h too
 			return cmp.Or(checkNoDuration(id), err)

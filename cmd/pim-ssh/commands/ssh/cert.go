@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/openssh"
 )
 
@@ -34,7 +35,7 @@ func CertCommand(env *cli.Env) *cobra.Command {
 			"  # Also save a copy of the public certificate\n" +
 			"  pim-ssh access cert g-7k2mq4x --out db1-cert.pub",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
-		ValidArgsFunction: cli.CompleteIDs(env, openssh.OwnGrants),
+		ValidArgsFunction: cli.CompleteIDs(env, grants.Own),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
 			return printCertificate(ctx, c, args[0])
 		}),
@@ -44,11 +45,11 @@ func CertCommand(env *cli.Env) *cobra.Command {
 }
 
 func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
-	r, err := openssh.FindGrant(ctx, c, id)
+	r, err := grants.Find(ctx, c, id)
 	if err != nil {
 		return err
 	}
-	certificate, where, err := openssh.CollectCertificate(ctx, c, r)
+	certificate, where, err := grants.CollectCertificate(ctx, c, r)
 	if err != nil {
 		return err
 	}

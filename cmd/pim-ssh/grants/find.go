@@ -1,4 +1,4 @@
-package openssh
+package grants
 
 import (
 	"context"
@@ -13,14 +13,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// OwnGrants returns the user's waiting and active grants.
-func OwnGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
+// Own returns the user's waiting and active grants.
+func Own(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	all, err := grantsOf(ctx, c, (*api.Client).OwnGrants, c.MayOwn)
 	return lists.Keep(all, c.Owns), err
 }
 
-// AllGrants returns the waiting and active grants that concern the user.
-func AllGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
+// All returns the waiting and active grants that concern the user.
+func All(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	return grantsOf(ctx, c, (*api.Client).Grants, func(statement.Person) bool { return true })
 }
 
@@ -41,9 +41,9 @@ func grantsOf(ctx context.Context, c *cli.Connection, list func(*api.Client, con
 	return found, err
 }
 
-// FindGrant returns the grant with the given ID. If the ID belongs to a request that has not been granted, the error
+// Find returns the grant with the given ID. If the ID belongs to a request that has not been granted, the error
 // says why, for example that it is still pending.
-func FindGrant(ctx context.Context, c *cli.Connection, id string) (client.Request, error) {
+func Find(ctx context.Context, c *cli.Connection, id string) (client.Request, error) {
 	r, err := c.Grant(ctx, id)
 	if broker.KindOf(err) == broker.Missing {
 		err = whyNoGrant(ctx, c, id, err)
@@ -61,10 +61,11 @@ func whyNoGrant(ctx context.Context, c *cli.Connection, id string, missing error
 	if refused := r.Refusal(c.Clock()); refused != nil {
 		return refused
 	}
-	return pendingError(r, "")
+	return PendingError(r, "")
 }
 
-func pendingError(r client.Request, otherHint string) error {
+// PendingError says that a request is still waiting for approval. It appends otherHint to the suggested command.
+func PendingError(r client.Request, otherHint string) error {
 	return cli.Missing("pim-ssh status "+cli.ShortID(r.ID())+otherHint, "%s is still waiting for approval", r.ID())
 }
 

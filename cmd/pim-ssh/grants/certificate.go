@@ -1,4 +1,4 @@
-package openssh
+package grants
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -68,8 +69,15 @@ func CollectCertificateFor(ctx context.Context, c *cli.Connection, r client.Requ
 	}
 
 	learnHostsOf(ctx, c, *r.Grant)
-	where, err = c.Grants.Put(*r.Grant, private, certificate, usesAgent(c.Env))
+	where, err = c.Grants.Put(*r.Grant, private, certificate, !filecheck.Exists(NoAgentPath(c.Env)))
 	return certificate, where, err
+}
+
+// NoAgentPath returns the path of the marker file that keeps certificates out of the ssh-agent, or "" if there is no
+// home directory.
+func NoAgentPath(env *cli.Env) string {
+	path, _ := env.StatePath("no-agent")
+	return path
 }
 
 // learnHostsOf saves the hosts of a grant, so that ssh can reach them even if the brokers are down.
