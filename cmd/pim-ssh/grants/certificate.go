@@ -16,35 +16,31 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// CollectCertificate fetches a grant's certificate if needed, and stores it for ssh. It returns the certificate and its location.
-func CollectCertificate(ctx context.Context, c *cli.Connection,
-	r client.Request) (certificate *ssh.Certificate, where string, err error) {
-	if err := CheckUsable(c, r); err != nil {
-		return nil, "", err
-	}
-	if r.Admin != "" {
-		return nil, "", broker.Refuse(broker.Denied, "certificate-for-admin", r.GrantID(), r.Role)
-	}
-	if r.IsCommand() {
-		return nil, "", cli.Denied("repeat the pim-ssh run that requested it", "%s is for one command", cli.ShortID(r.GrantID()))
-	}
-
-	if certificate, where := c.Grants.Certificate(*r.Grant); where == keys.InAgent {
-		learnHostsOf(ctx, c, *r.Grant)
-		return certificate, where, c.Grants.LinkLogins()
-	}
-
-	private, err := c.Grants.SavedKey(r.Dossier.Stem())
-	if err != nil {
-		return nil, "", err
-	}
-	return CollectCertificateFor(ctx, c, r, private)
-}
-
-// CollectCertificateFor fetches a grant's certificate for the given private key, and stores both for ssh. It generates a new key
-// instead if private is nil, or if the policy now requires another key type.
-func CollectCertificateFor(ctx context.Context, c *cli.Connection, r client.Request,
+// Collect fetches a grant's certificate, and stores it for ssh with its key. It returns the certificate and its location.
+//
+// The private argument is the key that the request names. If it is nil, Collect uses the certificate or the key that this
+// computer has. It generates a new key if there is none, or if the policy now requires another key type.
+func Collect(ctx context.Context, c *cli.Connection, r client.Request,
 	private crypto.Signer) (certificate *ssh.Certificate, where string, err error) {
+	if private == nil {
+		if err := CheckUsable(c, r); err != nil {
+			return nil, "", err
+		}
+		if r.Admin != "" {
+			return nil, "", broker.Refuse(broker.Denied, "certificate-for-admin", r.GrantID(), r.Role)
+		}
+		if r.IsCommand() {
+			return nil, "", cli.Denied("repeat the pim-ssh run that requested it", "%s is for one command", cli.ShortID(r.GrantID()))
+		}
+		if certificate, where := c.Grants.Certificate(*r.Grant); where == keys.InAgent {
+			learnHostsOf(ctx, c, *r.Grant)
+			return certificate, where, c.Grants.LinkLogins()
+		}
+		if private, err = c.Grants.SavedKey(r.Dossier.Stem()); err != nil {
+			return nil, "", err
+		}
+	}
+
 	var key statement.Key
 	if private != nil {
 		// Ignore the error. An empty key fails the type check below, so a new key is generated.

@@ -44,24 +44,18 @@ func grantsOf(ctx context.Context, c *cli.Connection, list func(*api.Client, con
 // Find returns the grant with the given ID. If the ID belongs to a request that has not been granted, the error
 // says why, for example that it is still pending.
 func Find(ctx context.Context, c *cli.Connection, id string) (client.Request, error) {
-	r, err := c.Grant(ctx, id)
-	if broker.KindOf(err) == broker.Missing {
-		err = whyNoGrant(ctx, c, id, err)
+	granted, missing := c.Grant(ctx, id)
+	if broker.KindOf(missing) != broker.Missing {
+		return granted, missing
 	}
-	return r, err
-}
-
-// whyNoGrant improves a "no such grant" error. It looks up the request with the same ID, and says if that is still
-// pending or was refused.
-func whyNoGrant(ctx context.Context, c *cli.Connection, id string, missing error) error {
 	r, err := c.Find(ctx, id)
 	if err != nil || r.Grant != nil {
-		return missing
+		return granted, missing
 	}
 	if refused := r.Refusal(c.Clock()); refused != nil {
-		return refused
+		return granted, refused
 	}
-	return PendingError(r, "")
+	return granted, PendingError(r, "")
 }
 
 // PendingError says that a request is still waiting for approval. It appends otherHint to the suggested command.

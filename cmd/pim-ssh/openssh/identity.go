@@ -140,7 +140,7 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 		return id.withSpare(c, saved, host), nil
 	}
 
-	if _, _, err := grants.CollectCertificate(ctx, c, r); err != nil {
+	if _, _, err := grants.Collect(ctx, c, r, nil); err != nil {
 		return identity{}, err
 	}
 	path, err := c.Grants.KeyPath(r.Grant.Stem)

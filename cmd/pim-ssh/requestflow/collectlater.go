@@ -32,7 +32,7 @@ func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 	}
 
 	if granted, err := c.Grant(ctx, string(r.GrantID())); err == nil {
-		if _, where, err := grants.CollectCertificateFor(ctx, c, granted, private); err == nil {
+		if _, where, err := grants.Collect(ctx, c, granted, private); err == nil {
 			c.Term.Detail("%s is granted; certificate in: %s", CurrentID(r), where)
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker"
@@ -173,19 +174,20 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	if len(flags.Hosts) == 0 {
 		return decision, nil
 	}
-	decision.Hosts, err = narrowHosts(ctx, c, r.Hosts, requestview.HostsFilter(r, api.HostFilter{}), flags.Hosts)
+	decision.Hosts, err = narrowHosts(ctx, c, r, r.Hosts, flags.Hosts)
 	return decision, err
 }
 
 // narrowHosts returns the hosts that the user named, after checking that a request or grant covers each of them. The
 // "listed" argument holds that request's or grant's hosts. If it is empty, because labels select the hosts, they are
-// looked up with the "covered" filter.
-func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.HostName, covered api.HostFilter,
+// looked up by those labels.
+func narrowHosts(ctx context.Context, c *cli.Connection, r client.Request, listed []statement.HostName,
 	named []string) ([]statement.HostName, error) {
 	if len(listed) > 0 {
 		return chooseHosts(listed, named)
 	}
 
+	covered := requestview.HostsFilter(r, api.HostFilter{})
 	var wanted policy.Selector
 	for _, name := range named {
 		wanted.Names = append(wanted.Names, statement.HostName(name))
@@ -205,26 +207,17 @@ func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.Host
 
 // chooseHosts returns the named hosts. It fails if any of them was not requested.
 func chooseHosts(requested []statement.HostName, named []string) ([]statement.HostName, error) {
-	left := map[statement.HostName]bool{}
 	for _, name := range named {
-		left[statement.HostName(name)] = true
-	}
-	var chosen []statement.HostName
-	for _, host := range requested {
-		if left[host] {
-			chosen = append(chosen, host)
+		if slices.Contains(requested, statement.HostName(name)) {
+			continue
 		}
-		delete(left, host)
-	}
-
-	for name := range left {
 		if len(requested) == 0 {
 			return nil, cli.Usage("leave out --host", "host %s is not part of the request: no host has the "+
 				"requested labels yet", name)
 		}
 		return nil, cli.Usage("--host "+cli.List(requested), "host %s is not part of the request", name)
 	}
-	return chosen, nil
+	return lists.Keep(requested, func(host statement.HostName) bool { return slices.Contains(named, string(host)) }), nil
 }
 
 // maxHostsInPrompt is the maximum number of host names in the confirmation prompt. For more hosts, it shows a count.

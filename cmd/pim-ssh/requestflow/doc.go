@@ -6,5 +6,6 @@
 // refuse. A few also catch likely mistakes, such as a host name that looks mistyped, or a second extension for the same
 // time.
 //
-// Read request.go first, then decide.go (approve, deny) and end.go (cancel, revoke).
+// Read request.go first. It combines the steps of draft.go and submit.go with the prompts and messages of prompt.go and
+// print.go. Then read decide.go (approve, deny) and end.go (cancel, revoke).
 package requestflow

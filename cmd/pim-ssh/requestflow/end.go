@@ -215,16 +215,13 @@ func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	}
 
 	answer, err := c.End(ctx, body)
-	if err == nil {
-		return answer.Index, "", nil
-	}
 	if mayBeEnded && broker.KindOf(err) == broker.Conflict { // someone else may have ended the grant in the meantime
 		earlier = howEnded(ctx, c, body.Grant)
 		if earlier != "" {
 			return 0, earlier, nil
 		}
 	}
-	return 0, "", err
+	return answer.Index, "", err
 }
 
 // howEnded returns statement.Revoke if a grant was revoked, and statement.Return if its user cancelled it. Otherwise,

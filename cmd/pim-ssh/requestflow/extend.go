@@ -17,9 +17,9 @@ import (
 )
 
 // DraftExtension builds an unsigned request that starts when a grant ends. If only is not empty, it limits the
-// extension to those of the grant's hosts.
+// extension to those of the grant's hosts. The caller must check the draft, with CheckLimits or FinishDraft.
 func DraftExtension(ctx context.Context, c *cli.Connection, id string, only []string,
-	flags RequestFlags) (body statement.Request, _ error) {
+	flags RequestFlags) (body Draft, _ error) {
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return body, err
 	}
@@ -36,7 +36,7 @@ func DraftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 
 	names := r.Grant.Hosts
 	if len(only) > 0 {
-		if names, err = narrowHosts(ctx, c, names, requestview.HostsFilter(r, api.HostFilter{}), only); err != nil {
+		if names, err = narrowHosts(ctx, c, r, names, only); err != nil {
 			return body, err
 		}
 	}
@@ -48,14 +48,12 @@ func DraftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	if err := SignInToBeEligible(ctx, c, r.Role, flags); err != nil {
 		return body, err
 	}
-	if err := CheckEligible(c, r.Role); err != nil {
-		return body, err
-	}
 
-	body, err = NewRequest(c, flags, r.Role, names)
+	body, err = NewDraft(c, flags, r.Role, names...)
 	if err != nil {
 		return body, err
 	}
+	body.Enrolled.Hosts = hosts
 	if len(names) == 0 {
 		body.Labels = r.Labels
 	}
@@ -65,12 +63,12 @@ func DraftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	body.Ticket = cmp.Or(body.Ticket, r.Ticket)
 
 	for _, other := range related.Open(c.Clock()) {
-		if other.Grant == nil && mayShareHost(other.Hosts, names) && !requestsTheSame(other.Request, body) {
+		if other.Grant == nil && mayShareHost(other.Hosts, names) && !body.IsSame(other) {
 			return body, broker.Refusef(broker.Conflict, "wait for its approval, or withdraw it: pim-ssh cancel "+CurrentID(other),
 				"the extension %s is still pending, and a second one would cover the same time", CurrentID(other))
 		}
 	}
-	return FinishDraft(ctx, c, body, hosts, flags)
+	return body, nil
 }
 
 // findLastGrant returns the grant that a new extension should follow. It looks at the grant with the given ID and its
@@ -99,16 +97,19 @@ func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []str
 
 // warnOfRunningGrant warns a user who requests a role that they already have. Their open sessions will end with the old
 // grant despite the new one, so it suggests pim-ssh extend instead.
-func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request) {
+func (s *submission) warnOfRunningGrant(ctx context.Context, c *cli.Connection) {
+	if s.isResumed || s.Extends != "" || s.Admin != "" {
+		return
+	}
 	// The grants come newest first. Ignore the error, because they are needed only for a warning.
 	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants)
 	for _, g := range own {
 		body := summary.Body[statement.Request](g.Dossier.Request)
 		isRunning := (g.Phase == broker.PhaseActive && !body.IsCommand()) || body.Extends != ""
-		isSameAccess := g.Person == r.Person && g.Role == r.Role && mayShareHost(g.Hosts, r.Hosts)
-		if g.ID != r.GrantID() && isRunning && isSameAccess && r.At <= g.Until {
+		isSameAccess := g.Person == s.Person && g.Role == s.Role && mayShareHost(g.Hosts, s.Hosts)
+		if g.ID != s.GrantID() && isRunning && isSameAccess && s.At <= g.Until {
 			c.Term.Warn("you already have %s until %s, and its sessions end then, even with a new grant; to keep them open: "+
-				"pim-ssh extend %s --for %s --why …", g.Role, c.Instant(g.Until), cli.ShortID(g.ID), r.Duration.Text())
+				"pim-ssh extend %s --for %s --why …", g.Role, c.Instant(g.Until), cli.ShortID(g.ID), s.Duration.Text())
 			return
 		}
 	}

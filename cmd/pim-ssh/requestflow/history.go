@@ -96,7 +96,7 @@ type HistoryEntry struct {
 
 // History returns the user's past and current requests, newest first.
 func (p PastRequests) History(ctx context.Context, c *cli.Connection) (all []HistoryEntry, _ error) {
-	held, err := OwnRecent(ctx, c)
+	held, _, err := OwnRecent(ctx, c)
 	if err != nil {
 		return nil, err
 	}

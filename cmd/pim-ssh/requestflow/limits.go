@@ -77,7 +77,7 @@ func CheckHostNames(ctx context.Context, c *cli.Connection, where RoleScope, enr
 }
 
 // CheckLimits refuses a request that exceeds a limit of its role, and names the limit.
-func CheckLimits(c *cli.Connection, body statement.Request, hosts map[statement.HostName]client.Host) error {
+func CheckLimits(c *cli.Connection, body Draft) error {
 	role := c.Policy().Roles[body.Role]
 	again := "pim-ssh request " + cli.RoleAndScope(body.Role, body.Hosts, body.Labels)
 	if body.IsCommand() {
@@ -96,17 +96,17 @@ func CheckLimits(c *cli.Connection, body statement.Request, hosts map[statement.
 		return cli.Usage(again+" --why \"…\" --ticket T", "ticket %s does not match the pattern that %s requires: %s", body.Ticket,
 			body.Role, role.Ticket)
 	}
-	return checkEligibleOnHosts(c, body, hosts)
+	return checkEligibleOnHosts(c, body)
 }
 
 // checkEligibleOnHosts fails unless the user is eligible for the role on every requested host. Eligibility can be
 // limited to certain dates, so it is checked for the time at which the grant would start.
-func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[statement.HostName]client.Host) error {
+func checkEligibleOnHosts(c *cli.Connection, body Draft) error {
 	from := body.EarliestStart()
 	entries := c.Policy().EligibilityOf(c.Person(), body.Role)
 	for _, name := range body.Hosts {
 		covered := slices.ContainsFunc(entries, func(e policy.Eligibility) bool {
-			return e.Covers(name, hosts[name].Token.Labels, from)
+			return e.Covers(name, body.Enrolled.Hosts[name].Token.Labels, from)
 		})
 		if !covered {
 			return cli.Missing("pim-ssh explain "+string(body.Role)+"@"+string(name),
@@ -141,7 +141,7 @@ func WarnOfEligibilityEnd(c *cli.Connection, roles ...statement.RoleName) {
 }
 
 // checkBudget refuses a request that exceeds the user's remaining time budget for the role, as reported by the brokers.
-func checkBudget(ctx context.Context, c *cli.Connection, body statement.Request) error {
+func checkBudget(ctx context.Context, c *cli.Connection, body Draft) error {
 	if c.Policy().Roles[body.Role].Budget == (policy.Budget{}) {
 		return nil
 	}

@@ -85,11 +85,13 @@ func readOpenGrants(ctx context.Context, c *cli.Connection, wanted func(api.Gran
 	return open, err
 }
 
-// OwnRecent returns the user's open and recently ended requests. For older requests, see ReadPast.
-func OwnRecent(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
+// OwnRecent returns the user's open and recently ended requests, and how many failed verification. For older requests, see
+// ReadPast.
+func OwnRecent(ctx context.Context, c *cli.Connection) (own Related, skipped int, err error) {
 	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
-	return Related(verifiedRequests(ctx, c, views)).where(c.Owns), err
+	verified := verifiedRequests(ctx, c, views)
+	return Related(verified).where(c.Owns), len(views) - len(verified), err
 }
 
 // verifiedRequests returns the requests that pass verification, and warns about the others.
@@ -119,6 +121,6 @@ func AllVisible(ctx context.Context, c *cli.Connection) ([]client.Request, error
 
 // OwnOpen returns the user's requests that are pending, scheduled or active.
 func OwnOpen(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	found, err := OwnRecent(ctx, c)
-	return Related(found).Open(c.Clock()), err
+	found, _, err := OwnRecent(ctx, c)
+	return found.Open(c.Clock()), err
 }

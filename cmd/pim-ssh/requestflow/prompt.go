@@ -8,36 +8,15 @@ import (
 	"unicode/utf8"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/openssh"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // This file prompts for the missing parts of a request, both under plain ssh and in pim-ssh request. An empty answer
 // results in term.ErrNoChoice.
-
-// OfferRequest lets a user who runs ssh without a grant choose a role and request it. It is an openssh.RequestFunc.
-func OfferRequest(ctx context.Context, c *cli.Connection, host client.Host, roles []statement.RoleName, pending *client.Request) error {
-	roles = slices.DeleteFunc(roles, func(name statement.RoleName) bool {
-		return !openssh.IsEligibleOn(c, name, host) && !SSOMayMakeEligible(c, name)
-	})
-	role, err := ChooseRole(ctx, c, roles, pending)
-	if err != nil {
-		return err
-	}
-
-	flags := RequestFlags{Prompts: true}
-	flags.offersEmergency = slices.ContainsFunc(roles, func(name statement.RoleName) bool { return c.Policy().Roles[name].Emergency })
-	if pending != nil {
-		if role == pending.Role {
-			return resume(ctx, c, *pending, flags)
-		}
-		warnStillOpen(c, *pending)
-	}
-	return RequestRole(ctx, c, role, RoleScope{Names: []statement.HostName{host.Token.Name}}, flags)
-}
 
 // maxRoleChoices is how many roles fit on a screen of 24 rows with the question.
 const maxRoleChoices = 20
@@ -73,20 +52,14 @@ func RequestAnyRole(ctx context.Context, env *cli.Env, flags RequestFlags) error
 // one automatically.
 func ChooseRole(ctx context.Context, c *cli.Connection, roles []statement.RoleName, pending *client.Request) (statement.RoleName, error) {
 	doc := c.Policy()
-	var ordinary, emergency []statement.RoleName
 	slices.Sort(roles)
-	for _, name := range roles {
-		if doc.Roles[name].Emergency {
-			emergency = append(emergency, name)
-		} else {
-			ordinary = append(ordinary, name)
-		}
-	}
+	emergency := lists.Keep(roles, func(name statement.RoleName) bool { return doc.Roles[name].Emergency })
+	ordinary := lists.Without(roles, emergency...)
 
 	if len(roles) == 0 {
 		return "", term.ErrNoChoice
 	}
-	if len(ordinary) == 1 && emergency == nil && pending == nil {
+	if len(ordinary) == 1 && len(emergency) == 0 && pending == nil {
 		return ordinary[0], nil
 	}
 
@@ -109,8 +82,17 @@ func ChooseRole(ctx context.Context, c *cli.Connection, roles []statement.RoleNa
 	return roles[chosen], err
 }
 
-// promptForDetails asks for a reason and a ticket until the role accepts them.
-func promptForDetails(ctx context.Context, c *cli.Connection, body statement.Request) (_ statement.Request, err error) {
+// promptForHost asks on which of its hosts to request a role.
+func promptForHost(ctx context.Context, c *cli.Connection, role statement.RoleName, enrolled client.FoundHosts) (where RoleScope, _ error) {
+	typed, err := askFor(ctx, c, "Enter a host for %s (%s)", role, requestview.SomeHosts(enrolled))
+	if err == nil {
+		_, where, err = ParseScope(string(role) + "@" + typed)
+	}
+	return where, err
+}
+
+// promptForDetails asks for a reason and a ticket until the role accepts them, and then checks the role's other limits.
+func promptForDetails(ctx context.Context, c *cli.Connection, body *Draft) (err error) {
 	role := c.Policy().Roles[body.Role]
 	reason := "a reason (to cancel, press Enter)"
 	if role.ReasonLeast > 1 {
@@ -118,18 +100,21 @@ func promptForDetails(ctx context.Context, c *cli.Connection, body statement.Req
 	}
 
 	for utf8.RuneCountInString(body.Reason) < max(role.ReasonLeast, 1) {
-		body.Reason, err = askFor(ctx, c, "To request %s for %s, enter %s", shortSubject(body), body.Duration.Text(), reason)
+		body.Reason, err = askFor(ctx, c, "To request %s for %s, enter %s", shortSubject(body.Request), body.Duration.Text(), reason)
 		if err != nil {
-			return body, err
+			return err
 		}
 	}
 
 	for !role.TicketFits(body.Ticket) {
 		if body.Ticket, err = askFor(ctx, c, "Enter a ticket that matches %s", role.Ticket); err != nil {
-			return body, err
+			return err
 		}
 	}
-	return RefreshTimestamps(c, body)
+	if err := body.RefreshTimestamps(c); err != nil {
+		return err
+	}
+	return CheckLimits(c, *body)
 }
 
 func askFor(ctx context.Context, c *cli.Connection, format string, args ...any) (string, error) {

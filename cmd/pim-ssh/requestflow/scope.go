@@ -153,13 +153,3 @@ func (s RoleScope) byLabel(role statement.RoleName, hosts map[statement.HostName
 	}
 	return chosen, nil
 }
-
-// warnOfUnmatchedLabels warns if no host has the requested labels. That is not an error, because such hosts may be
-// about to enrol.
-func warnOfUnmatchedLabels(c *cli.Connection, r statement.Request, found client.FoundHosts) {
-	if len(r.Labels) > 0 && len(found.Hosts)+found.Omitted == 0 {
-		c.Term.Warn("no host of role %s currently has %s; unless you expect one to enrol, check the spelling with: "+
-			"pim-ssh host list", r.Role,
-			cli.Scope(nil, r.Labels))
-	}
-}

@@ -1,6 +1,7 @@
 package requestflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,23 +17,22 @@ import (
 
 // This file makes sure, before anything is signed, that the user has the SSO session that a request or approval needs.
 
-// SignInToBeEligible runs an SSO login if the user cannot request the role without one. The login also asks for
-// everything else that the role requires, such as MFA, so that the user is not sent to the browser a second time.
+// SignInToBeEligible runs an SSO login if the user cannot request the role without one, and fails unless they
+// are eligible then. The login also asks for everything else that the role requires, such as MFA, so that the user is not
+// sent to the browser a second time.
 func SignInToBeEligible(ctx context.Context, c *cli.Connection, name statement.RoleName, flags RequestFlags) error {
 	_, known := c.Policy().Roles[name]
-	if !known {
-		return nil
-	}
-	return c.WithSignIn(ctx, func() error {
-		if !needsSignIn(c.CheckCanSign()) && !SSOMayMakeEligible(c, name) {
+	err := c.WithSignIn(ctx, func() error {
+		if !known || (!needsSignIn(c.CheckCanSign()) && !SSOMayMakeEligible(c, name)) {
 			return nil
 		}
-		body, err := NewRequest(c, flags, name, nil)
+		body, err := NewDraft(c, flags, name)
 		if err == nil {
-			_, err = c.SignInToAsk(body)
+			_, err = c.SignInToAsk(body.Request)
 		}
 		return err
 	})
+	return cmp.Or(err, CheckEligible(c, name))
 }
 
 // SSOMayMakeEligible reports whether logging in with SSO could make the user eligible for a role. That is so if the
@@ -49,36 +49,18 @@ func SSOMayMakeEligible(c *cli.Connection, name statement.RoleName) bool {
 
 func needsSignIn(err error) bool { return errors.As(err, new(*client.SignInError)) }
 
-// SignInToRequest runs an SSO login if the request needs one. A login takes time, so afterwards it returns the request with
-// fresh timestamps (see RefreshTimestamps).
-func SignInToRequest(ctx context.Context, c *cli.Connection, body statement.Request) (statement.Request, error) {
+// SignInToRequest runs an SSO login if the request needs one. A login takes time, so afterwards it refreshes the
+// draft's timestamps.
+func SignInToRequest(ctx context.Context, c *cli.Connection, body *Draft) error {
 	before, _ := c.LastSignIn()
-	err := signInFor(ctx, c, body, true, func() (*policy.SignIn, error) { return c.SignInToAsk(body) })
+	err := signInFor(ctx, c, body.Request, true, func() (*policy.SignIn, error) { return c.SignInToAsk(body.Request) })
 	if after, _ := c.LastSignIn(); err != nil || after == before {
-		return body, err
+		return err
 	}
-	if body, err = RefreshTimestamps(c, body); err != nil {
-		return body, err
+	if err := body.RefreshTimestamps(c); err != nil {
+		return err
 	}
-	return body, CheckEligible(c, body.Role)
-}
-
-// RefreshTimestamps updates a draft's timestamps to the current time. Call it after waiting for the user, because brokers refuse
-// a statement that is too old.
-func RefreshTimestamps(c *cli.Connection, body statement.Request) (_ statement.Request, err error) {
-	asked := body.Created
-	if body.Head, err = c.Head(statement.KindRequest, client.FilingLife); err != nil {
-		return body, err
-	}
-	if body.Extends == "" {
-		body.Expires = body.Expires.Add(body.Created.Sub(asked))
-	}
-	// If the scheduled start passed while we waited for the user, start now instead. If the user gave a start that was
-	// already in the past, leave it unchanged, so that the request is refused.
-	if body.At >= asked {
-		body.At = max(body.At, body.Created)
-	}
-	return body, nil
+	return CheckEligible(c, body.Role)
 }
 
 // signInToDecide runs an SSO login if the decision needs one.

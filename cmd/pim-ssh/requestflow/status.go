@@ -36,15 +36,12 @@ func AwaitID(ctx context.Context, c *cli.Connection, id string, flags RequestFla
 
 // ListStatus lists the user's own requests and grants.
 func ListStatus(ctx context.Context, c *cli.Connection, all bool) error {
-	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
+	own, skipped, err := OwnRecent(ctx, c)
 	if err != nil {
 		return err
 	}
 
 	now := c.Clock()
-	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
-	verified := verifiedRequests(ctx, c, views)
-	own := Related(verified).where(c.Owns)
 	for _, r := range own {
 		CollectIfReady(ctx, c, r)
 	}
@@ -87,7 +84,7 @@ func ListStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		printLastEnd(c, own)
 	}
 	if len(shown) == 0 {
-		if len(verified) == len(views) {
+		if skipped == 0 {
 			c.Term.Info("you have no open requests or grants; for past ones: pim-ssh status --history")
 			c.Term.Info("to request access: pim-ssh request ROLE@HOST --for 1h --why …")
 			if c.Oversees() {

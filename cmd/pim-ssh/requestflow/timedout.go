@@ -31,7 +31,7 @@ func FindTimedOut(ctx context.Context, c *cli.Connection, isSame func(client.Req
 			return &r
 		}
 		if !isCurrent && broker.KindOf(err) != broker.Unavailable {
-			ForgetTimeout(c, file.Name())
+			ForgetTimeout(c, broker.RequestID(file.Name()))
 		}
 	}
 	return nil
@@ -45,6 +45,6 @@ func RememberTimeout(c *cli.Connection, r client.Request) {
 }
 
 // ForgetTimeout undoes RememberTimeout, if that was called for the request.
-func ForgetTimeout(c *cli.Connection, id string) {
-	_ = os.Remove(filepath.Join(timedOutDir(c), id)) // most requests have no such file
+func ForgetTimeout(c *cli.Connection, id broker.RequestID) {
+	_ = os.Remove(filepath.Join(timedOutDir(c), string(id))) // most requests have no such file
 }

@@ -43,8 +43,8 @@ func ShowIfUnverified(ctx context.Context, c *cli.Connection, id string, refusal
 		return refusal
 	}
 
-	refusal = broker.Refusef(broker.KindOf(refusal), "if you do not recognise it: pim-ssh revoke "+cli.ShortID(u.Stem.Grant()),
-		"%s is unverified", cli.ShortID(u.Stem.Grant()))
+	short := cli.ShortID(u.Stem.Grant())
+	refusal = broker.Refusef(broker.KindOf(refusal), "if you do not recognise it: pim-ssh revoke "+short, "%s is unverified", short)
 	if !c.JSON() {
 		card, _ := unverifiedDetails(ctx, c, u)
 		c.Term.Card(card)

@@ -61,7 +61,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 		return err
 	}
 
-	asked, hosts, err := readHostRequest(ctx, c, code)
+	asked, err := readHostRequest(ctx, c, code)
 	if err != nil {
 		return err
 	}
@@ -70,61 +70,52 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err := requestflow.SignInToBeEligible(ctx, c, role, flags); err != nil {
 		return err
 	}
-	if err := requestflow.CheckEligible(c, role); err != nil {
-		return err
-	}
 
 	if flags, err = asked.defaults(flags); err != nil {
 		return err
 	}
-	names, err := requestflow.RoleScope{Names: []statement.HostName{asked.Host}}.Expand(role, c.Policy().Roles[role], client.FoundHosts{Hosts: hosts})
-	if err != nil {
-		return err
-	}
-	body, err := requestflow.NewRequest(c, flags, role, names)
+	body, err := requestflow.DraftRequest(ctx, c, role, requestflow.RoleScope{Names: []statement.HostName{asked.Host}}, flags)
 	if err != nil {
 		return err
 	}
 
-	if body.Reason, err = confirmTyped(ctx, c, asked, body, yes); err != nil {
+	if body.Reason, err = confirmTyped(ctx, c, asked, body.Request, yes); err != nil {
 		return err
 	}
-	if body, err = requestflow.RefreshTimestamps(c, body); err != nil {
+	if err := body.RefreshTimestamps(c); err != nil {
 		return err
 	}
-	if err := requestflow.CheckLimits(c, body, hosts); err != nil {
+	if err := requestflow.CheckLimits(c, body); err != nil {
 		return err
 	}
 
 	// Keep this format stable: a pending request is resumed only if its signed reason is identical.
 	body.Reason = fmt.Sprintf("%s [%s]", body.Reason, asked.commandLine())
-	return requestflow.SubmitOrResume(ctx, c, body, flags)
+	return requestflow.SubmitOrResume(ctx, c, body)
 }
 
 // readHostRequest fetches and verifies the command that the user ran with pim-ssh sudo on a host, given the
 // confirmation code that was printed there. The host signs its report of the command, so a broker cannot forge one. It
 // can only hide the report or replay an old one.
-func readHostRequest(ctx context.Context, c *cli.Connection,
-	code statement.AskCode) (hostRequest, map[statement.HostName]client.Host, error) {
+func readHostRequest(ctx context.Context, c *cli.Connection, code statement.AskCode) (hostRequest, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return hostRequest{}, nil, err
+		return hostRequest{}, err
 	}
 	proof, err := brokers.Ask(ctx, code)
 	if broker.KindOf(err) == broker.Missing {
 		hint := "run pim-ssh sudo COMMAND on the host; if someone sent you this code, tell your security team"
-		return hostRequest{}, nil, cli.Missing(hint, "%v", err)
+		return hostRequest{}, cli.Missing(hint, "%v", err)
 	}
 	if err != nil {
-		return hostRequest{}, nil, err
+		return hostRequest{}, err
 	}
 
 	hosts, err := c.HostsNamed(ctx, summary.Body[statement.Report](proof).Host)
 	if err != nil {
-		return hostRequest{}, nil, err
+		return hostRequest{}, err
 	}
-	asked, err := VerifyHostRequest(c, proof, code, hosts)
-	return asked, hosts, err
+	return VerifyHostRequest(c, proof, code, hosts)
 }
 
 // VerifyHostRequest verifies a host's report that someone ran pim-ssh sudo there. The report must contain the given

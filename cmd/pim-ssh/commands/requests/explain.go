@@ -436,18 +436,18 @@ func whyEnded(c *cli.Connection, r client.Request) []string {
 func nextForGrant(ctx context.Context, c *cli.Connection, r client.Request, now statement.Time) []string {
 	phase := r.Grant.Phase(now)
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
+	id := cli.ShortID(r.GrantID())
 	switch {
 	case live && c.Owns(r) && r.IsCommand():
-		return []string{requestflow.RequestCommandLine(r), "pim-ssh cancel " + cli.ShortID(r.GrantID())}
+		return []string{requestflow.RequestCommandLine(r), "pim-ssh cancel " + id}
 	case live && c.Owns(r) && r.Admin != "":
-		return []string{requestview.ExtendCommandLine(r), "pim-ssh cancel " + cli.ShortID(r.GrantID())}
+		return []string{requestview.ExtendCommandLine(r), "pim-ssh cancel " + id}
 	case live && c.Owns(r):
 		hosts, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{})
-		return append(openssh.LoginCommands(c.Env, *r.Grant, hosts), "pim-ssh access cert "+cli.ShortID(r.GrantID()),
-			requestview.ExtendCommandLine(r),
-			"pim-ssh cancel "+cli.ShortID(r.GrantID()))
+		return append(openssh.LoginCommands(c.Env, *r.Grant, hosts), "pim-ssh access cert "+id,
+			requestview.ExtendCommandLine(r), "pim-ssh cancel "+id)
 	case live:
-		return []string{"pim-ssh revoke " + cli.ShortID(r.GrantID()) + " --why \"…\""}
+		return []string{"pim-ssh revoke " + id + " --why \"…\""}
 	case c.Owns(r):
 		return []string{requestflow.RequestCommandLine(r)}
 	}
@@ -456,14 +456,14 @@ func nextForGrant(ctx context.Context, c *cli.Connection, r client.Request, now 
 
 // nextForPending returns the commands to suggest for a pending request.
 func nextForPending(c *cli.Connection, r client.Request) []string {
+	id := cli.ShortID(r.ID())
 	switch {
 	case c.Owns(r):
-		return []string{"pim-ssh status " + cli.ShortID(r.ID()), "pim-ssh cancel " + cli.ShortID(r.ID())}
+		return []string{"pim-ssh status " + id, "pim-ssh cancel " + id}
 	case requestflow.CheckMayDecide(c, r) == nil:
-		return []string{"pim-ssh approve " + cli.ShortID(r.ID()), "pim-ssh deny " + cli.ShortID(r.ID()) +
-			" --why \"…\""}
+		return []string{"pim-ssh approve " + id, "pim-ssh deny " + id + " --why \"…\""}
 	}
-	return []string{"pim-ssh show " + cli.ShortID(r.ID())}
+	return []string{"pim-ssh show " + id}
 }
 
 // explainRefusal repeats the last refusal that the user got on this computer, and explains the role, host or request

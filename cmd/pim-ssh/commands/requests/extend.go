@@ -25,8 +25,7 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 			"If it is approved before the grant expires, your open sessions continue. Otherwise it expires too.",
 		Example: "  pim-ssh extend g-7k2mq --for 1h --why \"INC-42 still copying\"",
 		PreRunE: func(_ *cobra.Command, args []string) error {
-			flags.Prompts = env.MayAsk()
-			if len(args) == 1 && flags.Reason == "" && !flags.Prompts {
+			if len(args) == 1 && flags.Reason == "" && !env.MayAsk() {
 				return cmp.Or(checkNoDuration(args...),
 					cli.Usage("pim-ssh extend "+args[0]+` --why "…"`, "a reason is required; approvers read it before they decide"))
 			}
@@ -36,10 +35,13 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 
 	takeID(env, cmd, "pim-ssh status", grants.Own, nil, func(ctx context.Context, c *cli.Connection, id string) error {
 		body, err := requestflow.DraftExtension(ctx, c, id, hosts, flags)
+		if err == nil {
+			err = requestflow.FinishDraft(ctx, c, &body)
+		}
 		if err != nil { // only now, because an ID can begin with 2h too
 			return cmp.Or(checkNoDuration(id), err)
 		}
-		return requestflow.SubmitOrResume(ctx, c, body, flags)
+		return requestflow.SubmitOrResume(ctx, c, body)
 	})
 
 	oneID := cmd.Args

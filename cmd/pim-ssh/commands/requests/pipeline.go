@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/openssh"
 	"pim-ssh/cmd/pim-ssh/requestflow"
 	"pim-ssh/cmd/pim-ssh/sso"
@@ -25,7 +25,7 @@ import (
 // PipelineCommand is pim-ssh access pipeline.
 func PipelineCommand(env *cli.Env) *cobra.Command {
 	var job sso.Job
-	request := requestflow.RequestFlags{CleansUp: true}
+	var request requestflow.RequestFlags
 	cmd := &cobra.Command{
 		Use:   "pipeline ROLE[@SCOPE] [-- COMMAND...]",
 		Short: "get access from a CI job, without a stored secret",
@@ -98,22 +98,26 @@ func runPipeline(ctx context.Context, env *cli.Env, subject string, command []st
 	if err != nil {
 		return err
 	}
-	return requestAndRun(ctx, c, body, command, request)
+	if err := requestflow.CheckLimits(c, body); err != nil {
+		return err
+	}
+	return requestAndRun(ctx, c, body, command)
 }
 
 // requestAndRun requests access, runs the command, and then gives the access up. If there is no command and no error,
 // it leaves the grant open for the job's later steps.
-func requestAndRun(ctx context.Context, c *cli.Connection, body statement.Request, command []string, flags requestflow.RequestFlags) error {
+func requestAndRun(ctx context.Context, c *cli.Connection, body requestflow.Draft, command []string) error {
 	ctx, stop := untilCancelled(ctx)
 	defer stop()
 
 	var resumed broker.Stem
 	// An earlier run of this CI step may have been killed, leaving its request pending.
-	if same, _ := requestflow.FindPending(ctx, c, body); same != nil {
-		resumed = same.Dossier.Stem()
+	pending, _ := grants.FindPending(ctx, c, body.IsSame)
+	if pending != nil {
+		resumed = pending.Dossier.Stem()
 	}
 
-	err := cmp.Or(requestflow.SubmitOrResume(ctx, c, body, flags), c.Results.Err())
+	err := cmp.Or(requestflow.RequestForJob(ctx, c, body, pending), c.Results.Err())
 	if err == nil && len(command) > 0 {
 		err = runJobCommand(ctx, c.Env, command)
 	}

@@ -33,7 +33,6 @@ func Command(env *cli.Env) *cobra.Command {
 		Args:              roleAndScope(env, &flags),
 		ValidArgsFunction: completeSubject(env, eligibleRoles),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			flags.Prompts = env.MayAsk()
 			if len(args) == 0 {
 				return requestflow.RequestAnyRole(cmd.Context(), env, flags)
 			}
@@ -70,7 +69,7 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	if err != nil {
 		return err
 	}
-	if flags.Reason == "" && !flags.Prompts {
+	if flags.Reason == "" && !env.MayAsk() {
 		return cli.Usage(fmt.Sprintf("pim-ssh request %s --why \"…\"", requestflow.QuoteSubject(subject)),
 			"a reason is required; approvers read it before they decide")
 	}

@@ -29,7 +29,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestflow"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/sso"
-	"pim-ssh/cmd/pim-ssh/term"
+	"pim-ssh/cmd/pim-ssh/totpcode"
 )
 
 const runExample = "pim-ssh run root@db1 --why INC-42 -- 'journalctl -u shop --since -1h | tail -50'"
@@ -54,7 +54,6 @@ func RunCommand(env *cli.Env) *cobra.Command {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return cli.Usage(runExample, "run takes a target, then --, and then the command")
 			}
-			flags.Prompts = env.MayAsk()
 			return runOnce(cmd.Context(), env, args[0], strings.Join(args[1:], " "), statement.RoleName(role), flags)
 		},
 	}
@@ -93,7 +92,7 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 	if err := statement.CheckCommandText(text); err != nil {
 		return cli.Usage("write one line of printable ASCII, or run a script that is on the host", "approvers must be able to read the command, and %v", err)
 	}
-	if flags.Reason == "" && !flags.Prompts {
+	if flags.Reason == "" && !env.MayAsk() {
 		return cli.Usage(runExample, "a reason is required; approvers read it before they decide")
 	}
 	if env.JSON() {
@@ -251,23 +250,26 @@ func (r *commandRun) request(ctx context.Context, role statement.RoleName) error
 	if role, err = r.chooseRole(ctx, role); err != nil {
 		return err
 	}
-	if err := cmp.Or(requestflow.SignInToBeEligible(ctx, c, role, r.flags), requestflow.CheckEligible(c, role)); err != nil {
+	if err := requestflow.SignInToBeEligible(ctx, c, role, r.flags); err != nil {
 		return err
 	}
-	body, err := requestflow.NewRequest(c, r.flags, role, hosts)
+	body, err := requestflow.NewDraft(c, r.flags, role, hosts...)
 	if err != nil {
 		return err
 	}
 	body.Command = r.command
-	if body, err = requestflow.FinishDraft(ctx, c, body, map[statement.HostName]client.Host{hosts[0]: r.target.Host}, r.flags); err != nil {
+	body.Enrolled.Hosts = map[statement.HostName]client.Host{hosts[0]: r.target.Host}
+	if err := requestflow.FinishDraft(ctx, c, &body); err != nil {
 		return err
 	}
-	if body, err = requestflow.SignInToRequest(ctx, c, body); err != nil {
+	if err := requestflow.SignInToRequest(ctx, c, &body); err != nil {
+		return err
+	}
+	if body.Code, err = totpcode.ForRequest(ctx, c, r.flags.Code, body.Request); err != nil {
 		return err
 	}
 
-	r.flags.CleansUp = true
-	if r.filed, r.private, err = requestflow.SignAndSubmit(ctx, c, body, r.flags); err == nil && len(r.filed.Needs) > 0 {
+	if r.filed, r.private, err = requestflow.SubmitUninterrupted(ctx, c, body); err == nil && len(r.filed.Needs) > 0 {
 		c.Term.Info("requested one command as %s on %s; to approve it, an approver runs:\n  pim-ssh approve %s", r.command.Account,
 			hosts[0], cli.ShortID(r.filed.ID()))
 		requestflow.PrintMissingApprovals(c, r.filed)
@@ -280,11 +282,9 @@ func (r *commandRun) chooseRole(ctx context.Context, named statement.RoleName) (
 	if named != "" {
 		return named, nil
 	}
-	roles := slices.DeleteFunc(r.target.Roles, func(name statement.RoleName) bool {
-		return !openssh.IsEligibleOn(r.c, name, r.target.Host) && !requestflow.SSOMayMakeEligible(r.c, name)
-	})
+	roles := requestflow.RequestableOn(r.c, r.target.Host, r.target.Roles)
 	switch {
-	case len(roles) > 0 && r.flags.Prompts && term.IsTerminal(r.c.Stderr):
+	case len(roles) > 0 && r.c.MayAsk():
 		return requestflow.ChooseRole(ctx, r.c, roles, nil)
 	case len(roles) == 0 || r.c.Policy().Roles[roles[0]].Emergency:
 		return "", cli.WithCode("not-eligible", cli.Missing("pim-ssh roles; an emergency role needs --role",
@@ -324,7 +324,7 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 		return err
 	}
 
-	requestflow.ForgetTimeout(c, string(granted.ID()))
+	requestflow.ForgetTimeout(c, granted.ID())
 	code, err := openssh.RunCommand(ctx, c, r.target, granted.GrantID(), r.private, certificate)
 	if err != nil {
 		return err
@@ -364,7 +364,7 @@ func (r *commandRun) checkNotStarted(ctx context.Context) error {
 
 // end withdraws the request or returns the grant, also after Ctrl-C.
 func (r *commandRun) end(ctx context.Context) {
-	requestflow.ForgetTimeout(r.c, string(r.filed.ID()))
+	requestflow.ForgetTimeout(r.c, r.filed.ID())
 	if err := sso.WithdrawOrEnd(ctx, r.c, r.filed.Dossier.Stem(), r.filed.Grant == nil, "pim-ssh run has ended"); err != nil {
 		r.c.Term.Warn("%s is still open: %s; try: pim-ssh cancel %[1]s", requestflow.CurrentID(r.filed), err)
 	}

@@ -49,7 +49,7 @@ func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
 	if err != nil {
 		return err
 	}
-	certificate, where, err := grants.CollectCertificate(ctx, c, r)
+	certificate, where, err := grants.Collect(ctx, c, r, nil)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func (s *server) collectOnce(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	said, err := s.reader.use(ctx, func(ctx context.Context, c *cli.Connection) error {
-		own, err := requestflow.OwnRecent(ctx, c)
+		own, _, err := requestflow.OwnRecent(ctx, c)
 		for _, r := range own {
 			waits = collectCertificate(ctx, c, r) || waits
 		}
