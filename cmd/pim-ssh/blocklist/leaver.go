@@ -98,8 +98,7 @@ func (l Leaver) Block(ctx context.Context, c *cli.Connection, why string, yes bo
 		}
 	}
 
-	defer Save(ctx, c)
-	err := due[0].submit(ctx, c, why)
+	err := submitBlocks(ctx, c, due, why)
 	printEnded(ctx, c, open, l.User, false)
 	return err == nil, err
 }
@@ -119,12 +118,8 @@ func BlockLeavers(ctx context.Context, c *cli.Connection, leavers []Leaver, why 
 	if len(leavers) == 0 {
 		return nil, nil
 	}
-	defer Save(ctx, c)
 	due, spared := planBlocks(ctx, c, leavers)
-	for _, l := range due {
-		err = errors.Join(err, l.submit(ctx, c, why))
-	}
-	return spared, err
+	return spared, submitBlocks(ctx, c, due, why)
 }
 
 // WarnOfSpared says who was not blocked, and how to finish the job.
@@ -179,24 +174,29 @@ func planBlocks(ctx context.Context, c *cli.Connection, leavers []Leaver) (due, 
 	return due, spared
 }
 
-// submit prints only to stderr, because stdout has the result of the command that removes the user.
-func (l Leaver) submit(ctx context.Context, c *cli.Connection, why string) error {
-	err := sendKeyBlocks(ctx, c, l.User, l.Keys, why)
-	for _, s := range l.Subjects {
-		_, failed := sendSubjectBlock(ctx, c, statement.SubjectBlock{Of: l.User, Issuer: s.Issuer, Subject: s.Subject, Why: why})
-		err = errors.Join(err, failed)
-	}
-	if err != nil {
-		return fmt.Errorf("%s is NOT blocked: %w", l.User, err)
-	}
+// submitBlocks blocks the leavers that planBlocks has found due, and goes on after a failure. It prints only to stderr,
+// because stdout has the result of the command that removes them.
+func submitBlocks(ctx context.Context, c *cli.Connection, due []Leaver, why string) (notBlocked error) {
+	defer Save(ctx, c)
+	for _, l := range due {
+		err := sendKeyBlocks(ctx, c, l.User, l.Keys, why)
+		for _, s := range l.Subjects {
+			_, failed := sendSubjectBlock(ctx, c, statement.SubjectBlock{Of: l.User, Issuer: s.Issuer, Subject: s.Subject, Why: why})
+			err = errors.Join(err, failed)
+		}
+		if err != nil {
+			notBlocked = errors.Join(notBlocked, fmt.Errorf("%s is NOT blocked: %w", l.User, err))
+			continue
+		}
 
-	what := text.Count(len(l.Keys), "key")
-	if len(l.Subjects) > 0 {
-		what += " and the SSO identity"
+		what := text.Count(len(l.Keys), "key")
+		if len(l.Subjects) > 0 {
+			what += " and the SSO identity"
+		}
+		c.Term.Info(`blocked %s of %s; to undo that: pim-ssh unblock %[2]s --why "…"`, what, l.User)
+		WarnOfPoolKeys(c, l.User)
 	}
-	c.Term.Info(`blocked %s of %s; to undo that: pim-ssh unblock %[2]s --why "…"`, what, l.User)
-	WarnOfPoolKeys(c, l.User)
-	return nil
+	return notBlocked
 }
 
 // sendKeyBlocks blocks each key under the name of its last owner, as brokers require. That is the given user if no revision

@@ -53,8 +53,9 @@ func finishRestore(ctx context.Context, env *cli.Env, yes bool) error {
 
 	err = blocks.Repeat(ctx, c)
 	for _, body := range removals {
-		var failed error
-		if body.Head, failed = c.Head(statement.KindRemoval, client.FilingLife); failed == nil {
+		head, failed := c.Head(statement.KindRemoval, client.FilingLife)
+		if failed == nil {
+			body.Head = head
 			_, failed = c.Submit(ctx, body)
 		}
 		err = errors.Join(err, failed)
