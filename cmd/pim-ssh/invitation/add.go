@@ -112,9 +112,13 @@ func AddUser(ctx context.Context, env *cli.Env, name string, o AddOptions) error
 	return cmp.Or(printAdded(c, ch, added), checkNotBlocked(ctx, c, ch))
 }
 
-// checkNotBlocked fails if an added key cannot be used yet, as when a removed user returns.
+// checkNotBlocked fails if an added key cannot be used yet, as when a removed user returns, or if the brokers
+// do not say.
 func checkNotBlocked(ctx context.Context, c *cli.Connection, ch change) error {
-	blocked, _ := blocklist.BlockedKeys(ctx, c) // the user is added, whether or not this works
+	blocked, err := blocklist.BlockedKeys(ctx, c)
+	if err != nil && len(ch.keys) > 0 {
+		return cli.Invalid("pim-ssh block --list", "%s is added, but it is unknown whether their key is blocked: %v", ch.user, err)
+	}
 	for _, b := range blocked {
 		if slices.ContainsFunc(ch.keys, func(added policyfile.PublicKey) bool { return added.Key == b.Key }) {
 			return cli.Invalid(`pim-ssh unblock `+b.Key.Fingerprint()+` --why "…"`, "%s is added, but that key is still blocked (%q)", ch.user, b.Why)
