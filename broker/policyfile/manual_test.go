@@ -86,9 +86,9 @@ func TestManualHasAValidPolicyAndScenarios(t *testing.T) {
 	}
 }
 
-// TestUpgradePageNamesTheVersionOfEachRoleField compares with the version that policy sign writes for the field.
-func TestUpgradePageNamesTheVersionOfEachRoleField(t *testing.T) {
-	page := string(content(t, "../../packaging/doc/operate/upgrading.md"))
+// TestManualNamesTheVersionOfEachRoleField compares with the version that policy sign writes for the field.
+func TestManualNamesTheVersionOfEachRoleField(t *testing.T) {
+	page := manualSection(t, "Policy versions")
 	for _, f := range roleFields {
 		doc := policy.Document{Roles: map[statement.RoleName]policy.Role{"r": usesOf(t, f)[0].alone}}
 		want := when(doc.MinVersion() > policy.OldestVersion, fmt.Sprint(doc.MinVersion()))
@@ -97,7 +97,7 @@ func TestUpgradePageNamesTheVersionOfEachRoleField(t *testing.T) {
 			got = row[1]
 		}
 		if got != want {
-			t.Errorf("the upgrade page gives %s the policy version %q, want %q", f.key, got, want)
+			t.Errorf("policy.yaml(5) gives %s the policy version %q, want %q", f.key, got, want)
 		}
 	}
 }

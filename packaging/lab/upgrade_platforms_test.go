@@ -38,7 +38,7 @@ const (
 	upgradeDelay = 3 * time.Minute
 )
 
-// productionUpgrade is a lab that an earlier release set up, with three brokers and an identity provider. The stewards
+// productionUpgrade is a lab that the newest release set up, with three brokers and an identity provider. The stewards
 // are carol, dave and gwen. The host web1 and the user alice stay on that release for as long as possible.
 type productionUpgrade struct {
 	newDeployment
@@ -59,18 +59,8 @@ type productionUpgrade struct {
 func TestAProductionDeploymentUpgradesInPlace(t *testing.T) {
 	labtest.InstallTrees(t, "directory")
 	parallel(t)
-	origins := []release{newestRelease}
-	if newestRelease.rules == brokerevent.Rules { // only an older release has rules to switch from
-		origins = append(origins, release050)
-	}
-	for _, from := range origins {
-		t.Run(from.version, func(t *testing.T) { upgradeProduction(t, from) })
-	}
-}
-
-func upgradeProduction(t *testing.T, from release) {
-	u := &productionUpgrade{from: from, debs: packages(t)}
-	source := packageRelease(t, from.commit)
+	u := &productionUpgrade{from: newestRelease, debs: packages(t)}
+	source := packageRelease(t, u.from.commit)
 	copySystems(t, source, "bookworm", "directory")
 	u.Lab = labtest.UpFrom(t, source, "--brokers", "3", "--directory")
 
@@ -103,7 +93,7 @@ func (u *productionUpgrade) typeAs(t *testing.T, user, line string) string {
 // setPolicy has two stewards sign a change.
 func (u *productionUpgrade) setPolicy(t *testing.T, settings string) string {
 	t.Helper()
-	u.typeAs(t, "dave", "pim-ssh policy set "+settings)
+	u.typeAs(t, "dave", "pim-ssh policy edit "+settings)
 	return u.typeAs(t, "carol", "pim-ssh policy approve")
 }
 
@@ -112,7 +102,7 @@ func (u *productionUpgrade) setPolicy(t *testing.T, settings string) string {
 func (u *productionUpgrade) followAdvice(t *testing.T) {
 	u.Exec(t, "desk", "install", "-D", "/usr/bin/pim-ssh", oldClient).Want(t, 0)
 	wantSaid(t, u.As(t, "alice", oldClient, "version").Want(t, 0), u.from.version)
-	u.As(t, "alice", oldClient, "account", "setup").Want(t, 0)
+	u.As(t, "alice", oldClient, "login", "--setup", "--no-sso").Want(t, 0)
 	u.plugInSecurityKeys(t)
 	u.revise(t, "dave: {", "dave: {subjects: {corp: none}, ", "alice: {", "alice: {subjects: {corp: none}, ",
 		"mallory: {", "mallory: {subjects: {corp: none}, ",
@@ -132,7 +122,7 @@ func (u *productionUpgrade) followAdvice(t *testing.T) {
 	u.addBackupJob(t)
 	u.addNotifications(t)
 	u.typeAs(t, "dave", "pim-ssh policy add-admin-roles")
-	u.typeAs(t, "dave", "pim-ssh policy set stewards.threshold=2")
+	u.typeAs(t, "dave", "pim-ssh policy edit stewards.threshold=2")
 	u.setPolicy(t, fmt.Sprintf("stewards.delay=%.0fm", upgradeDelay.Minutes()))
 
 	// These grants and SSO sessions must survive the upgrade too.
@@ -325,7 +315,7 @@ func (u *productionUpgrade) upgradeHostAndClients(t *testing.T) {
 	u.install(t, "desk", "pim-ssh")
 	u.awaitLogin(t, "zoe", "postgres@db1") // with the certificate and the ssh_config that the old release saved
 	for _, user := range []string{"zoe", "erin", "mallory"} {
-		u.pim(t, user, "account", "setup").Want(t, 0)
+		u.pim(t, user, "login", "--setup", "--no-sso").Want(t, 0)
 	}
 	u.wantAllThreeUnchanged(t)
 }
@@ -340,12 +330,9 @@ func (u *productionUpgrade) switchRules(t *testing.T) {
 	for user, command := range readers {
 		u.typeAs(t, user, command)
 	}
-	raise := fmt.Sprintf("pim-ssh cluster rules %d", u.from.rules+1)
+	raise := fmt.Sprintf("pim-ssh cluster rules %d", brokerevent.Rules)
 	wantSaid(t, u.pim(t, "dave", "cluster", "rules").Want(t, 0), raise, "first upgrade pim-ssh for auditors, operators and the backup job")
 	u.start(t, "dave$", raise).finish(t).await(t, "an older pim-ssh can no longer verify or back up")
-	for rules := u.from.rules + 2; rules <= brokerevent.Rules; rules++ {
-		u.typeAs(t, "dave", fmt.Sprintf("pim-ssh cluster rules %d", rules))
-	}
 	u.wantAllThreeUnchanged(t)
 	for user, command := range readers {
 		var got labtest.Result
@@ -385,7 +372,7 @@ func (u *productionUpgrade) upgradeTheRest(t *testing.T) {
 	u.upgradeHost(t, "web1")
 	u.awaitLogin(t, "mallory", "deploy@web1")
 
-	u.pim(t, "alice", "account", "setup").Want(t, 0)
+	u.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0)
 	u.grant(t, "alice", "web-deploy@web1", "10m", "xavier")
 	u.awaitLogin(t, "alice", "deploy@web1")
 	u.wantNothingMissing(t, "pim-ssh")

@@ -64,12 +64,21 @@ func (s fullLab) upgradePackages(t *testing.T, machine, from string, names ...st
 	t.Helper()
 	for _, name := range names {
 		wantSaid(t, s.Exec(t, machine, "dpkg-query", "--show", name).Want(t, 0), from)
-		s.Put(t, machine, filepath.Join("/root", name+".deb"), 0o644, read(t, packages(t)[name]))
+	}
+	s.replacePackages(t, machine, packages(t), names...)
+}
+
+// replacePackages installs the named packages from files, which maps each name to a path.
+func (s fullLab) replacePackages(t *testing.T, machine string, files map[string]string, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		s.Put(t, machine, filepath.Join("/root", name+".deb"), 0o644, read(t, files[name]))
 	}
 	s.Exec(t, machine, "sh", "-c", "DEBIAN_FRONTEND=noninteractive dpkg --force-confold -i /root/*.deb").Want(t, 0)
 }
 
-// A deployment that a release set up is upgraded in the documented order, with an open ssh session and a pending request.
+// A deployment that a release set up is upgraded with an open ssh session and a pending request. The newest release is
+// upgraded one broker at a time, rolled back, and upgraded again. An older one has all its brokers upgraded at once.
 func TestADeploymentUpgradesInPlace(t *testing.T) {
 	parallel(t)
 	for _, from := range []release{oldestRelease, newestRelease} {
@@ -77,45 +86,126 @@ func TestADeploymentUpgradesInPlace(t *testing.T) {
 	}
 }
 
+// inPlaceUpgrade is a lab with three brokers that a release set up. alice has a session on db1.
+type inPlaceUpgrade struct {
+	fullLab
+	session *labtest.Session
+}
+
+var upgradedBrokers = []string{"b1", "b2", "b3"}
+
 func upgradeInPlace(t *testing.T, from release) {
-	s := upRelease(t, from.commit, "--brokers", "3")
-	awaitLogin := func(user string) {
-		wait.Within(t, user+"'s login", timeout, func() bool { return s.ssh(t, user, "postgres@db1", "true").Code == 0 })
+	source := packageRelease(t, from.commit)
+	copySystems(t, source, "bookworm")
+	u := inPlaceUpgrade{fullLab: fullLab{labtest.UpFrom(t, source, "--brokers", "3")}}
+	open := u.ask(t, "alice", "db-admin@db1", "30m")
+	u.approve(t, open, "bob")
+	cert := []string{"access", "cert", grantOf(open)}
+	if from == oldestRelease {
+		cert = cert[1:] // its spelling
 	}
-	open := s.grant(t, "alice", "db-admin@db1", "30m", "bob")
-	awaitLogin("alice")
-	session := s.Begin(t, "alice", sshLine("postgres@db1", "while read word; do echo alive $word; done")...)
-	isAlive := func(word string) {
-		session.Type(t, word)
-		session.Expect(t, "alive "+word, timeout)
-	}
-	isAlive("before")
-	pending := s.ask(t, "erin", "db-admin@db1", "20m")
+	u.pim(t, "alice", cert...).Want(t, 0)
+	u.awaitLogin(t, "alice")
+	u.session = u.Begin(t, "alice", sshLine("postgres@db1", "while read word; do echo alive $word; done")...)
+	u.wantSessionAlive(t, "before")
+	pending := u.ask(t, "erin", "db-admin@db1", "20m")
 
-	for _, machine := range []string{"b1", "b2", "b3"} {
-		s.upgradePackages(t, machine, from.version, "pim-ssh-broker")
-		wait.Within(t, machine, timeout, func() bool {
-			return s.As(t, "dave", "env", "PIM_SSH_BROKER="+machine+":7443", "pim-ssh", "whoami").Code == 0
-		})
-	}
-	isAlive("brokers")
-	byOldClient := s.grant(t, "erin", "db-admin@db1", "10m", "bob") // db1 still runs the old release too
-	awaitLogin("erin")
-	s.pim(t, "erin", "return", byOldClient).Ended(t)
+	if from == newestRelease {
+		released := debs(t, filepath.Join(source, "build"))
+		u.replaceEachBroker(t, packages(t))
+		u.useGrant(t) // with the released client and host
+		u.replacePackages(t, "db1", packages(t), "pim-ssh-host", "pim-ssh")
+		u.useGrant(t)
 
-	for _, host := range []string{"db1", "web1"} {
-		s.upgradePackages(t, host, from.version, "pim-ssh-host", "pim-ssh")
+		u.replacePackages(t, "db1", released, "pim-ssh-host", "pim-ssh")
+		u.replaceEachBroker(t, released)
+		u.useGrant(t)
+		u.pim(t, "frank", "audit", "verify").Want(t, 0)
+
+		u.replaceEachBroker(t, packages(t))
+		u.upgradePackages(t, "desk", from.version, "pim-ssh")
+	} else {
+		u.upgradePackages(t, "desk", from.version, "pim-ssh")
+		u.upgradeAllBrokers(t, from)
 	}
-	s.upgradePackages(t, "desk", from.version, "pim-ssh")
-	awaitLogin("alice") // with the host list, certificate and ssh_config that the old release saved
-	for next := from.rules + 1; next <= brokerevent.Rules; next++ {
-		s.pim(t, "dave", "cluster", "rules", strconv.Itoa(next), "--yes").Want(t, 0)
+	u.wantSessionAlive(t, "brokers")
+	if from != oldestRelease { // hosts of 0.5.0 and later stay connected
+		u.useGrant(t)
 	}
-	s.approve(t, pending, "bob")
-	s.pim(t, "erin", "cert", grantOf(pending)).Want(t, 0)
-	awaitLogin("erin")
-	isAlive("after")
-	s.pim(t, "dave", "revoke", open, "--why", "enough").Ended(t)
-	session.Wait(t, timeout)
-	s.pim(t, "frank", "audit", "verify").Want(t, 0)
+
+	for _, host := range bothHosts {
+		u.upgradePackages(t, host, from.version, "pim-ssh-host", "pim-ssh")
+	}
+	u.awaitLogin(t, "alice") // with the host list, certificate and ssh_config that the old release saved
+	u.pim(t, "dave", "cluster", "rules", strconv.Itoa(brokerevent.Rules), "--yes").Want(t, 0)
+	u.approve(t, pending, "bob")
+	u.pim(t, "erin", "access", "cert", grantOf(pending)).Want(t, 0)
+	u.awaitLogin(t, "erin")
+	u.wantSessionAlive(t, "after")
+	u.pim(t, "dave", "revoke", grantOf(open), "--why", "enough").Ended(t)
+	u.session.Wait(t, timeout)
+	u.pim(t, "frank", "audit", "verify").Want(t, 0)
+	if from != oldestRelease {
+		u.wantAptHookHarmless(t)
+	}
+}
+
+func (u inPlaceUpgrade) awaitLogin(t *testing.T, user string) {
+	t.Helper()
+	wait.Within(t, user+"'s login", timeout, func() bool { return u.ssh(t, user, "postgres@db1", "true").Code == 0 })
+}
+
+func (u inPlaceUpgrade) wantSessionAlive(t *testing.T, word string) {
+	t.Helper()
+	u.session.Type(t, word)
+	u.session.Expect(t, "alive "+word, timeout)
+}
+
+func (u inPlaceUpgrade) awaitAnswer(t *testing.T, broker string) {
+	t.Helper()
+	wait.Within(t, broker+" to answer", timeout, func() bool {
+		return u.As(t, "dave", "env", "PIM_SSH_BROKER="+broker+":7443", "pim-ssh", "account", "whoami").Code == 0
+	})
+}
+
+// useGrant has erin log in under a new grant, and cancel it.
+func (u inPlaceUpgrade) useGrant(t *testing.T) {
+	t.Helper()
+	grant := u.grant(t, "erin", "db-admin@db1", "10m", "bob")
+	u.awaitLogin(t, "erin")
+	u.pim(t, "erin", "cancel", grant, "--wait", "1m").Ended(t)
+}
+
+// replaceEachBroker installs a package on one broker at a time.
+func (u inPlaceUpgrade) replaceEachBroker(t *testing.T, files map[string]string) {
+	t.Helper()
+	for _, broker := range upgradedBrokers {
+		u.replacePackages(t, broker, files, "pim-ssh-broker")
+		u.awaitAnswer(t, broker)
+	}
+}
+
+func (u inPlaceUpgrade) upgradeAllBrokers(t *testing.T, from release) {
+	t.Helper()
+	for _, broker := range upgradedBrokers {
+		u.Exec(t, broker, "systemctl", "stop", "pim-brokerd").Want(t, 0)
+	}
+	for _, broker := range upgradedBrokers {
+		u.upgradePackages(t, broker, from.version, "pim-ssh-broker")
+		u.Exec(t, broker, "systemctl", "start", "--no-block", "pim-brokerd").Want(t, 0)
+	}
+	for _, broker := range upgradedBrokers {
+		u.awaitAnswer(t, broker)
+	}
+}
+
+// wantAptHookHarmless checks that apt works with the hook that the release wrote on web1, and that the hook is removed
+// with the host's other changes.
+func (u inPlaceUpgrade) wantAptHookHarmless(t *testing.T) {
+	t.Helper()
+	u.Exec(t, "web1", "sh", "-exc", `hook=/etc/apt/apt.conf.d/50pim-ssh
+		test -e $hook
+		apt install --yes --reinstall /root/pim-ssh.deb
+		pim-hostd release
+		test ! -e $hook`).Want(t, 0)
 }

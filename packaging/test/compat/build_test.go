@@ -34,6 +34,9 @@ var releases = []release{
 	{"0.7.0", "3e445c5761aff20d1ae95ddb930a844ec4200d6a", 10},
 }
 
+// previous is the only release whose brokers can run beside this build's, and to which a deployment can be rolled back.
+var previous = releases[len(releases)-1]
+
 // testsEveryRelease is set by the build tag platforms.
 var testsEveryRelease bool
 
@@ -41,7 +44,7 @@ var testsEveryRelease bool
 // the oldest and the newest release, so a test that needs another one must have that tag.
 func tested(some []release) []release {
 	return slices.DeleteFunc(slices.Clone(some), func(r release) bool {
-		return !testsEveryRelease && r != releases[0] && r != releases[len(releases)-1]
+		return !testsEveryRelease && r != releases[0] && r != previous
 	})
 }
 
@@ -63,15 +66,26 @@ func forEach(t *testing.T, releases []release, test func(*testing.T, release)) {
 const top = "../../.."
 
 // build is a directory with the programs of one version.
-type build string
+type build struct {
+	dir     string
+	version string // "dev" for this checkout
+}
+
+// isBefore reports whether this is the build of a release older than the given one.
+func (b build) isBefore(version string) bool {
+	position := func(version string) int {
+		return slices.IndexFunc(releases, func(r release) bool { return r.version == version })
+	}
+	return position(b.version) >= 0 && position(b.version) < position(version)
+}
 
 // program returns a command that runs this build's pim-ssh, pim-brokerd or pim-hostd with the given arguments.
 func (b build) program(ctx context.Context, name string, words ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, filepath.Join(string(b), name), words...)
+	return exec.CommandContext(ctx, filepath.Join(b.dir, name), words...)
 }
 
 // example returns the path of one of the example files that were shipped with this build.
-func (b build) example(name string) string { return filepath.Join(string(b), "examples", name) }
+func (b build) example(name string) string { return filepath.Join(b.dir, "examples", name) }
 
 // building lets only one test compile at a time, so that the others reuse its result instead of compiling the same
 // packages.
@@ -84,7 +98,7 @@ func (r release) build(t *testing.T) build {
 	building.Lock()
 	defer building.Unlock()
 	if _, err := os.Stat(kept); err == nil {
-		return build(kept)
+		return build{kept, r.version}
 	}
 	source := r.source(t)
 	made, err := os.MkdirTemp(filepath.Dir(kept), "new-")
@@ -96,7 +110,7 @@ func (r release) build(t *testing.T) build {
 		_, err = os.Stat(kept)
 		must(t, err)
 	}
-	return build(kept)
+	return build{kept, r.version}
 }
 
 // source unpacks the released version into a temporary directory.
@@ -121,7 +135,7 @@ func currentBuild(t *testing.T) build {
 	t.Helper()
 	kept := cache(t, "today")
 	buildOnce.Do(func() { compile(t, top, kept, "dev") })
-	return build(kept)
+	return build{kept, "dev"}
 }
 
 func cache(t *testing.T, name string) string {

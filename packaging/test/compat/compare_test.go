@@ -40,11 +40,11 @@ func (l *usedDeployment) readEverything(b build) answers {
 	l.t.Helper()
 	seen := answers{}
 	for user, all := range map[string][]string{
-		"alice": {"whoami", "roles --all", "status --all", "totp status", "inbox", "explain db-admin@db1",
+		"alice": {"account whoami", "roles --all", "status --all", "account totp status", "inbox", "explain db-admin@db1",
 			"policy show", "host list"},
 		"erin":  {"status --all", "explain rescue@web1"},
 		"carol": {"inbox", "status --all"},
-		"frank": {"audit list", "audit verify", "cluster status", "host list", "standing", "inbox"},
+		"frank": {"audit list", "audit verify", "cluster status", "host list", "audit standing", "inbox"},
 		"dave":  {"policy log", "policy show --revision 1", "host show db1", "cluster rules"},
 	} {
 		for _, words := range all {
@@ -52,14 +52,15 @@ func (l *usedDeployment) readEverything(b build) answers {
 		}
 	}
 	if l.release.rules >= 5 {
-		for _, words := range []string{"key list", "alerts --all", "eligibility list"} {
+		for _, words := range []string{"block --list", "alerts --all", "access eligibility list"} {
 			seen["frank: "+words] = l.readJSON(b, "frank", strings.Fields(words)...)
 		}
 	}
 	if l.release.rules >= 6 {
-		for _, words := range []string{"subject list", "audit grants --person alice"} {
-			seen["frank: "+words] = l.readJSON(b, "frank", strings.Fields(words)...)
-		}
+		seen["frank: audit grants"] = l.readJSON(b, "frank", "audit", "grants", "--person", "alice")
+	}
+	if b.version == "0.3.0" { // it lists the blocked SSO users separately
+		seen["frank: block --list"] = append(seen["frank: block --list"], l.readJSON(b, "frank", "subject", "list")...)
 	}
 	for what, stem := range l.stems {
 		if !slices.Contains([]string{"void", "late"}, what) {
@@ -105,11 +106,11 @@ func (l *usedDeployment) readJSON(b build, user string, words ...string) []any {
 	}
 }
 
-// forgetLiveState removes the liveFields of a host from the host lists.
-func (v answers) forgetLiveState(name string) {
-	for _, list := range []string{"alice: host list", "frank: host list"} {
+// forgetLiveState removes the liveFields of the named hosts.
+func (v answers) forgetLiveState(names ...string) {
+	for _, list := range []string{"alice: host list", "frank: host list", "dave: host show db1"} {
 		for _, one := range v[list] {
-			if host := one.(map[string]any); host["name"] == name {
+			if host := one.(map[string]any); slices.Contains(names, fmt.Sprint(host["name"])) {
 				maps.DeleteFunc(host, func(field string, _ any) bool { return slices.Contains(liveFields, field) })
 			}
 		}

@@ -52,14 +52,14 @@ func newDeployment(t *testing.T, b build) *deployment {
 	text := strings.NewReplacer(fill...).Replace(read(t, "testdata/policy.yaml"))
 	dave := d.users["dave"]
 	write(t, dave.file("policy.yaml"), text)
-	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "--first", "--person", "dave", "--key", dave.file("key"), "-o",
+	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "--first", "--person", "dave", "--key", dave.file("key"), "--out",
 		"chain")
 	for _, name := range brokerNames {
 		d.brokerd(b, "bootstrap", dave.file("chain"), "--dir", d.brokers[name].dir)
 		d.serve(b, name)
 	}
 	for name, one := range d.users {
-		one.mustRun(b, 0, "join", dave.file("chain"), "--person", name, "--key", one.file("key"))
+		one.mustRun(b, 0, "login", "--no-sso", dave.file("chain"), "--person", name, "--key", one.file("key"))
 	}
 	return d
 }
@@ -115,7 +115,21 @@ func (d *deployment) upgrade(b build, name string) {
 	d.awaitAnswer(b, name)
 }
 
-// awaitAnswer waits until a broker has logged that it is ready, and responds to `pim-ssh whoami`.
+// upgradeBrokers stops all brokers, starts them with another build, and waits until they answer.
+func (d *deployment) upgradeBrokers(b build) {
+	d.t.Helper()
+	for _, name := range brokerNames {
+		d.brokers[name].stop(d.t)
+	}
+	for _, name := range brokerNames {
+		d.serve(b, name)
+	}
+	for _, name := range brokerNames {
+		d.awaitAnswer(b, name)
+	}
+}
+
+// awaitAnswer waits until a broker has logged that it is ready, and responds to `pim-ssh account whoami`.
 func (d *deployment) awaitAnswer(b build, name string) {
 	d.t.Helper()
 	one := d.brokers[name]
@@ -123,7 +137,7 @@ func (d *deployment) awaitAnswer(b build, name string) {
 	alone := *d.users["frank"]
 	alone.broker = one.address
 	waitFor(d.t, name+" answers", func() bool {
-		_, _, code := alone.run(b, "whoami")
+		_, _, code := alone.run(b, "account", "whoami")
 		return code == 0
 	})
 }
@@ -147,7 +161,7 @@ func newUser(t *testing.T, dir string) *user {
 func (d *user) file(name string) string { return filepath.Join(d.dir, name) }
 
 func (d *user) command(ctx context.Context, b build, words ...string) *exec.Cmd {
-	cmd := b.program(ctx, "pim-ssh", words...)
+	cmd := b.program(ctx, "pim-ssh", b.spell(words)...)
 	cmd.Dir = d.dir
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + d.dir, "XDG_CONFIG_HOME=" + d.file("config"),
 		"XDG_STATE_HOME=" + d.file("state"),

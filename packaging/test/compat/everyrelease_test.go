@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"pim-ssh/broker/rules/event"
 )
 
 // A deployment that began with 0.1.0 has events of every release in one audit log. Releases from 0.3.0 on can write
@@ -39,16 +37,15 @@ func verifyArchiveOf(t *testing.T, last release) {
 		for _, e := range append(folders, l.writeCompleteEvidence(today, stage)) {
 			l.wantEvidence(today, e, grants...)
 			frank.mustRun(today, 0, "audit", "evidence", "verify", e.folder, "--deployment", e.deployment, "--require-complete")
-			l.wantReleasedVerdict(old, e, 1)
+			if last == previous {
+				l.wantPreviousVerifies(e)
+			}
 		}
 	}
-	for _, name := range brokerNames {
-		l.upgrade(today, name)
-	}
+	l.upgradeBrokers(today)
+	l.restartHost(today, "db1")
 	wantAll("upgraded")
-	for rules := last.rules + 1; rules <= event.Rules; rules++ {
-		dave.mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
-	}
+	l.raiseRules(today)
 	l.fillAuditLog(1)
 	waitFor(t, "this build adds to the archive", func() bool {
 		dave.mustRun(today, 0, "audit", "archive")
@@ -64,7 +61,7 @@ func (l *usedDeployment) writeCompleteEvidence(b build, folder string) (e eviden
 	l.t.Helper()
 	waitFor(l.t, "db1 has confirmed its reports for "+folder, func() bool {
 		e = l.writeReleasedEvidence(b, folder)
-		out, talk, _ := l.users["frank"].run(b, "evidence", "verify", folder, "--deployment", e.deployment)
+		out, talk, _ := l.users["frank"].run(b, "audit", "evidence", "verify", folder, "--deployment", e.deployment)
 		return !strings.Contains(out+talk, "incomplete:")
 	})
 	return e
@@ -84,11 +81,8 @@ func newDeploymentOfEveryRelease(t *testing.T, releases []release) (l *usedDeplo
 			}
 			l.enrol(b, "db1", "db")
 		} else {
-			for _, name := range brokerNames {
-				l.upgrade(b, name)
-			}
-			l.machines["db1"].stop(t)
-			l.machines["db1"].runAgent(b)
+			l.upgradeBrokers(b)
+			l.restartHost(b, "db1")
 		}
 		for rules := l.release.rules + 1; rules <= r.rules; rules++ {
 			dave.mustRun(b, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
@@ -114,8 +108,8 @@ func (l *usedDeployment) addArchive(b build) {
 	archive := filepath.Join(l.dir, "archive")
 	must(l.t, os.Mkdir(archive, 0o700))
 	write(l.t, dave.file("policy.yaml"), read(l.t, dave.file("policy.yaml"))+"archive: {at: "+archive+", keep: 1s}\n")
-	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2", "--allow-unreadable") // db1 may not have reported yet
-	dave.mustRun(b, 0, "policy", "apply", "chain2")
+	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "--out", "chain2", "--allow-unreadable") // db1 may not have reported yet
+	dave.mustRun(b, 0, "policy", "propose", "chain2")
 }
 
 // archiveAndDrop moves every event so far to the archive, and waits until the brokers have dropped them.

@@ -5,7 +5,6 @@ package compat
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -25,7 +24,7 @@ type evidence struct {
 // writeEvidence has the auditor write an evidence folder about the last day.
 func (l *usedDeployment) writeEvidence(b build, folder string) evidence {
 	l.t.Helper()
-	written := l.readJSON(b, "frank", "evidence", "--since", "1d", "-o", folder)[0].(map[string]any)
+	written := l.readJSON(b, "frank", "audit", "evidence", "--since", "1d", "--out", folder)[0].(map[string]any)
 	return evidence{folder, written["deployment"].(string), len(written["brokers"].([]any))}
 }
 
@@ -45,7 +44,7 @@ func (l *usedDeployment) writeReleasedEvidence(old build, folder string) (e evid
 // wantEvidence checks that an evidence folder proves the named grants.
 func (l *usedDeployment) wantEvidence(b build, e evidence, grants ...string) {
 	l.t.Helper()
-	text, problems, _ := l.users["frank"].run(b, "evidence", "verify", e.folder, "--deployment", e.deployment)
+	text, problems, _ := l.users["frank"].run(b, "audit", "evidence", "verify", e.folder, "--deployment", e.deployment)
 	for _, what := range grants {
 		_, told, _ := strings.Cut(text, "\ng-"+l.stems[what]+"\n")
 		told, _, _ = strings.Cut(told, "\n\n")
@@ -60,7 +59,7 @@ func (l *usedDeployment) verifyReleasedEvidence(old, today build, e evidence) {
 	l.t.Helper()
 	l.wantEvidence(today, e, "open", "revoked", "returned", "removed", "by label")
 	verdict := func(b build) answers {
-		judged := l.readJSON(b, "frank", "evidence", "verify", e.folder, "--deployment", e.deployment)
+		judged := l.readJSON(b, "frank", "audit", "evidence", "verify", e.folder, "--deployment", e.deployment)
 		// 0.4.0 wrongly expects reports from a host that was removed just before the grant.
 		return answers{e.folder: withoutFinding(judged, "gone", l.stems["by label"])}
 	}
@@ -87,18 +86,15 @@ func withoutFinding(list []any, host, grant string) []any {
 	})
 }
 
-// wantReleasedVerdict has a released version verify a folder that this build wrote. It must verify a folder in a format
-// that it knows, and ask for an upgrade for any other. It must never call a folder damaged.
-func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, format int) {
+// wantPreviousVerifies has the previous release verify a folder that this build wrote.
+func (l *usedDeployment) wantPreviousVerifies(e evidence) {
 	l.t.Helper()
-	isReadable := format == 1 || (format == 2 && l.release.rules >= 7) || (format == 3 && l.release.rules >= 8)
-	out, talk, code := l.users["frank"].run(old, "evidence", "verify", e.folder, "--deployment", e.deployment)
-	asksForUpgrade := regexp.MustCompile(fmt.Sprintf("it has format %d, .*: (get a newer|upgrade) pim-ssh", format)).MatchString(out + talk)
+	out, talk, code := l.users["frank"].run(previous.build(l.t), "audit", "evidence", "verify", e.folder, "--deployment", e.deployment)
 
 	// A host can miss a grant of a few seconds while the brokers restart. Two minutes later, that counts as a fault.
 	isIntact := code == 0 || (strings.Contains(talk, "incomplete: the folder is unchanged") &&
 		strings.Count(out, "FAULT: ") == strings.Count(out, "FAULT: web1 has not reported since"))
-	if (isReadable && !isIntact) || (!isReadable && (code != 1 || !asksForUpgrade)) {
+	if !isIntact {
 		l.t.Errorf("the released version on %s: exit %d\n%s%s", e.folder, code, out, talk)
 	}
 }

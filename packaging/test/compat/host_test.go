@@ -104,7 +104,7 @@ func (m *machine) names(folder string) []string {
 
 // hostd returns a command that runs the given build's pim-hostd on this host.
 func (m *machine) hostd(b build, words ...string) *exec.Cmd {
-	cmd := exec.Command("sh", append([]string{"-c", machineScript, "machine", filepath.Join(string(b), "pim-hostd")},
+	cmd := exec.Command("sh", append([]string{"-c", machineScript, "machine", filepath.Join(b.dir, "pim-hostd")},
 		words...)...)
 	cmd.Env = append(os.Environ(), "PIM_HOST="+m.dir, "LC_ALL=C")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
@@ -116,7 +116,7 @@ func (m *machine) hostd(b build, words ...string) *exec.Cmd {
 func (m *machine) runAgent(b build) {
 	m.t.Helper()
 	m.uplink.kill()
-	program := filepath.Join(string(b), "pim-uplink")
+	program := filepath.Join(b.dir, "pim-uplink")
 	if _, err := os.Stat(program); err == nil {
 		at := &net.UnixAddr{Name: m.path("run/pim-ssh/uplink.sock")}
 		must(m.t, os.MkdirAll(filepath.Dir(at.Name), 0o755))

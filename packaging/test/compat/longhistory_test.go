@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A policy history grows long under 0.4.0. This build packs it, and 0.4.0's users and hosts keep working beside it.
+// A policy history grows long under 0.4.0. This build packs it, and users, hosts and a restore can read the result.
 func TestALongHistoryIsUpgraded(t *testing.T) {
 	t.Parallel()
 	r := releases[3]
@@ -24,27 +24,18 @@ func TestALongHistoryIsUpgraded(t *testing.T) {
 	l.awaitAnswer(old, "b1")
 	l.enrol(old, "db1", "db")
 	l.growHistory(old)
-	l.users["erin"].mustRun(old, 0, "whoami")
-	for _, name := range brokerNames {
-		l.upgrade(today, name)
-	}
-	l.machines["db1"].stop(t)
-	l.machines["db1"].runAgent(today)
+	l.users["erin"].mustRun(old, 0, "account", "whoami")
+	l.upgradeBrokers(today)
+	l.restartHost(today, "db1")
 	dave.mustRun(today, 0, "policy", "sign", "policy.yaml", "--out", "next")
-	dave.mustRun(today, 0, "policy", "apply", "next")
-	l.users["erin"].mustRun(today, 0, "whoami")
-	l.upgrade(old, "b3")
-	l.upgrade(today, "b3")
-	dave.mustRun(today, 0, "cluster", "rules", "8", "--yes")
-	l.rollBackHost(old, today) // and its users
+	dave.mustRun(today, 0, "policy", "propose", "next")
+	l.raiseRules(today)
+	l.useGrant(today, "upgraded")
 
 	dave.mustRun(today, 0, "policy", "chain", "--out", "packed")
-	dave.mustRun(today, 0, "policy", "chain", "--whole", "--out", "whole")
-	for file, b := range map[string]build{"packed": today, "whole": old} {
-		newcomer := newUser(t, t.TempDir())
-		newcomer.mustRun(b, 0, "join", dave.file(file), "--person", "alice", "--key", l.users["alice"].file("key"))
-		newcomer.mustRun(b, 0, "whoami")
-	}
+	newcomer := newUser(t, t.TempDir())
+	newcomer.mustRun(today, 0, "login", "--no-sso", dave.file("packed"), "--user", "alice", "--key", l.users["alice"].file("key"))
+	newcomer.mustRun(today, 0, "account", "whoami")
 	l.enrol(today, "db2", "db")
 	token, err := os.Stat(dave.file("db2.token"))
 	must(t, err)
@@ -70,6 +61,6 @@ func (l *usedDeployment) growHistory(b build) {
 	d.GrowHistory()
 	data, err := client.FormatChainFile(d.Chain.Proofs())
 	must(l.t, err)
-	write(l.t, dave.file("long"), string(data))
-	dave.mustRun(b, 0, "policy", "apply", "long")
+	write(l.t, dave.file("chain-long"), string(data))
+	dave.mustRun(b, 0, "policy", "propose", "chain-long")
 }

@@ -13,7 +13,7 @@ import (
 
 // Laptops are often upgraded before the brokers and hosts.
 func TestThisClientWorksWithReleasedBrokers(t *testing.T) {
-	forEach(t, releases[len(releases)-2:], func(t *testing.T, r release) {
+	forEach(t, []release{previous}, func(t *testing.T, r release) {
 		old := r.build(t)
 		l := &usedDeployment{deployment: newDeployment(t, old), release: r, stems: map[string]string{}}
 		for _, name := range brokerNames {
@@ -35,7 +35,7 @@ func TestThisClientWorksWithReleasedBrokers(t *testing.T) {
 var joinCode = regexp.MustCompile(`pim1\.\S+`)
 
 func TestThisClientSetsUpReleasedBrokers(t *testing.T) {
-	forEach(t, releases[len(releases)-2:], func(t *testing.T, r release) {
+	forEach(t, []release{previous}, func(t *testing.T, r release) {
 		old := r.build(t)
 		d := &deployment{t: t, dir: t.TempDir(), brokers: map[string]*server{}, users: map[string]*user{}}
 		for _, name := range []string{"dave", "judy"} {
@@ -97,7 +97,7 @@ func (c newerClient) want(user, command, text string) string {
 
 func (c newerClient) requestAndApprove() {
 	c.want("alice", "account whoami", "alice")
-	c.want("alice", "account setup", "")
+	c.want("alice", "login --setup", "")
 	c.want("alice", "roles", "db-admin")
 	c.want("alice", "explain db-admin@db1", "bob")
 	c.request(c.today, "open", "alice", "db-admin@db1", "--for", "1h")
@@ -150,10 +150,10 @@ func (c newerClient) administer() {
 }
 
 func (c newerClient) changePolicy() {
-	c.want("dave", "policy set roles.db-admin.longest=5h --yes", "")
+	c.want("dave", "policy edit roles.db-admin.longest=5h --yes", "")
 	c.want("dave", "host label db1 site=ber --yes --allow-unreadable", "") // db1 may not have reported its version yet
 	c.want("dave", "user remove ivan --yes", "")
-	c.want("dave", "policy set stewards.people=[carol,dave] stewards.threshold=2 --yes", "")
+	c.want("dave", "policy edit stewards.people=[carol,dave] stewards.threshold=2 --yes", "")
 	proposal, _, _ := strings.Cut(c.users["dave"].mustRun(c.today, 0, "policy", "renew", "--yes"), "\n")
 	c.want("carol", "policy approve "+proposal+" --yes", "")
 	c.want("dave", "policy status", "")

@@ -25,9 +25,9 @@ func (l *usedDeployment) useOversight(b build) {
 	l.t.Helper()
 	dave := l.users["dave"]
 	frank := l.users["frank"]
-	dave.mustRun(b, 0, "key", "block", "mallory", "--why", "her laptop was stolen")
-	dave.mustRun(b, 0, "key", "block", "heidi", "--why", "her laptop is missing")
-	dave.mustRun(b, 0, "key", "unblock", "heidi", "--why", "it was in the car")
+	dave.mustRun(b, 0, "block", "mallory", "--why", "her laptop was stolen")
+	dave.mustRun(b, 0, "block", "heidi", "--why", "her laptop is missing")
+	dave.mustRun(b, 0, "unblock", "heidi", "--why", "it was in the car")
 	rule := "unapproved_grant"
 	if l.release.rules >= 7 { // from rules 7 on, unapproved_grant is off by default
 		rule = "key_block"
@@ -37,7 +37,7 @@ func (l *usedDeployment) useOversight(b build) {
 		return strings.Contains(text, rule)
 	})
 	frank.mustRun(b, 0, "alerts", "ack", rule, "--why", "expected")
-	frank.mustRun(b, 0, "eligibility", "accept", "watched", "--why", "the last quarter")
+	frank.mustRun(b, 0, "access", "eligibility", "accept", "watched", "--why", "the last quarter")
 	waitFor(l.t, "the review is in the audit log", func() bool {
 		text, _, _ := frank.run(b, "audit", "list", "-o", "json")
 		return strings.Contains(text, "EligibilityReviewed")

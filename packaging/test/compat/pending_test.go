@@ -30,32 +30,21 @@ func TestRequestsThatRules8LeavePending(t *testing.T) {
 		l.approve(old, command, "bob")
 		l.addID(command+" extension", alice.mustRun(old, 0, "extend", "g-"+l.stems[command], "--why", "more, INC-42", "--no-wait"))
 	}
-	dave.mustRun(old, 0, "policy", "set", "roles.db-admin.approvals.from=[carol]", "--yes", "--allow-unreadable")
-	for _, name := range brokerNames {
-		l.upgrade(today, name)
-	}
+	dave.mustRun(old, 0, "policy", "edit", "roles.db-admin.approvals.from=[carol]", "--yes", "--allow-unreadable")
+	l.upgradeBrokers(today)
 	for command, user := range enders {
-		user.mustRun(old, 7, command, "g-"+l.stems[command], "--no-wait") // already revoked
-		user.mustRun(today, 0, command, "g-"+l.stems[command], "--no-wait")
-		carol.mustRun(today, 7, "approve", "r-"+l.stems[command+" extension"], "--yes", "--why", "seen")
+		extension := "r-" + l.stems[command+" extension"]
+		user.mustRun(today, 0, command, extension, "--no-wait")
+		carol.mustRun(today, 7, "approve", extension, "--yes", "--why", "seen")
 	}
 
-	awaitShown := func(b build, text string) {
+	awaitShown := func(text string) {
 		waitFor(t, "show prints "+text, func() bool {
-			return strings.Contains(carol.mustRun(b, 0, "show", "r-"+l.stems["missed"]), text)
+			return strings.Contains(carol.mustRun(today, 0, "show", "r-"+l.stems["missed"]), text)
 		})
 	}
-	awaitShown(today, "when granted, not ")
-	dave.mustRun(today, 0, "cluster", "rules", "9", "--yes")
-	awaitShown(today, "window would have ended")
-	awaitShown(old, "expired")
-
-	// The released client must stop waiting too, and with the same exit code.
-	request := []string{"request", "db-admin@db1", "--at", "+1s", "--for", "1s", "--why", "unanswered, INC-42"}
-	_, talk, code := alice.run(today, request...)
-	if !strings.Contains(talk, "expired") {
-		t.Errorf("exit %d: %s", code, talk)
-	}
-	alice.mustRun(old, code, request...)
+	awaitShown("when granted, not ")
+	l.raiseRules(today)
+	awaitShown("window would have ended")
 	l.verifyAuditLogs(today)
 }

@@ -4,11 +4,8 @@ package compat
 
 import (
 	"os/exec"
-	"strconv"
 	"strings"
 	"testing"
-
-	"pim-ssh/broker/rules/event"
 )
 
 // recordedRoles is the text that is appended to policy.yaml to add three roles whose sessions are recorded.
@@ -29,15 +26,11 @@ func playRecordings(t *testing.T, r release) {
 	today := currentBuild(t)
 	l := newRecordedDeployment(t, r, old)
 	oldEvidence := l.writeReleasedEvidence(old, "released-evidence")
-	for _, name := range brokerNames {
-		l.upgrade(today, name)
-	}
+	l.upgradeBrokers(today)
 	l.users["frank"].mustAnswer(today, "audit", "evidence", "verify", oldEvidence.folder, "--deployment", oldEvidence.deployment)
-	l.wantRecordings(old, today, oldEvidence.deployment, "upgraded")
-	for rules := r.rules + 1; rules <= event.Rules; rules++ {
-		l.users["dave"].mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
-	}
-	l.wantRecordings(old, today, oldEvidence.deployment, "raised")
+	l.wantRecordings(today, oldEvidence.deployment, "upgraded")
+	l.raiseRules(today)
+	l.wantRecordings(today, oldEvidence.deployment, "raised")
 }
 
 // newRecordedDeployment makes a deployment in which alice has logged in under one grant, and run sudo under another.
@@ -53,9 +46,9 @@ func newRecordedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	l.ageKey()
 	recipient := read(t, l.age+".pub")
 	write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+strings.Replace(recordedRoles, "@recipient@", recipient, 1))
-	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
-	dave.mustRun(b, 0, "policy", "apply", "chain2")
-	dave.mustRun(b, 0, "host", "token", "db1", "--label", "tier=db", "--address", "db1", "-o", "db1.token")
+	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "--out", "chain2")
+	dave.mustRun(b, 0, "policy", "propose", "chain2")
+	dave.mustRun(b, 0, "host", "token", "db1", "--label", "tier=db", "--address", "db1", "--out", "db1.token")
 	host()
 	for role, duration := range map[string]string{"shell": "1h", "admin": "2h", "plain": "1h"} {
 		l.request(b, role, "alice", role+"@db1", "--for", duration)
@@ -63,7 +56,7 @@ func newRecordedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	}
 	host(recipient, "g-"+l.stems["shell"], "g-"+l.stems["admin"], "g-"+l.stems["plain"])
 	for _, stem := range l.stems {
-		l.users["alice"].mustRun(b, 0, "return", "g-"+stem, "--no-wait")
+		l.users["alice"].mustRun(b, 0, "cancel", "g-"+stem, "--no-wait")
 	}
 	l.wantSameAuditLog(b, nil)
 	return l
@@ -89,7 +82,7 @@ func (l *usedDeployment) buildHost() func(words ...string) {
 
 // wantRecordings checks that each grant's recording can be played, is found by a search, and is included in the grant's
 // evidence. Every verdict must be "verified".
-func (l *usedDeployment) wantRecordings(old, b build, deployment, stage string) {
+func (l *usedDeployment) wantRecordings(b build, deployment, stage string) {
 	l.t.Helper()
 	frank := l.users["frank"]
 	l.wantSameAuditLog(b, nil)
@@ -104,15 +97,13 @@ func (l *usedDeployment) wantRecordings(old, b build, deployment, stage string) 
 				l.t.Errorf("%s: play %v lacks %q:\n%s", stage, selection, want.text, played)
 			}
 		}
-		frank.mustRun(b, 0, "audit", "evidence", grant, "-o", folder)
+		frank.mustRun(b, 0, "audit", "evidence", grant, "--out", folder)
 		text := frank.mustRun(b, 0, "audit", "evidence", "verify", folder, "--deployment", deployment, "--require-complete")
 		if !strings.Contains(text, "encrypted recording of "+want.session) {
 			l.t.Errorf("%s: the evidence of %s lacks its recording:\n%s", stage, role, text)
 		}
-		format := 1
-		if role != "plain" { // a report that names another grant needs evidence format 2
-			format = 2
+		if l.release == previous {
+			l.wantPreviousVerifies(evidence{folder: folder, deployment: deployment})
 		}
-		l.wantReleasedVerdict(old, evidence{folder: folder, deployment: deployment}, format)
 	}
 }

@@ -11,13 +11,12 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 
 // TestWhatWasReleasedOpens makes a deployment with each released version, with one of each thing that it stores, and
-// replaces that version by this build: one broker after the other while people go on, then at people's desks and on
-// hosts. Everything that people could read before must be there afterwards, and go on as before.
+// replaces that version by this build: all brokers at once, and then the clients and hosts. Everything that users could
+// read before must be there afterwards, and keep working.
 func TestWhatWasReleasedOpens(t *testing.T) {
 	forEach(t, releases, upgradeFrom)
 }
@@ -31,48 +30,45 @@ func upgradeFrom(t *testing.T, r release) {
 	if r.rules >= 6 {
 		oldEvidence = l.writeReleasedEvidence(old, "released-evidence")
 	}
-	l.machines["web1"].stop(t) // it stays offline, so it must catch up after the upgrade
-	before.forgetLiveState("web1")
-	users := l.startUsers()
-	for _, name := range brokerNames {
-		l.upgrade(today, name)
-		users.awaitRequests()
-		if name == "b1" { // verify a mixed cluster with both the old and the new client
-			l.verifyAuditLogs(old)
-			l.verifyAuditLogs(today)
+	for name, m := range l.machines {
+		// web1 stays offline, so it must catch up after the upgrade. Hosts before 0.5.0 cannot follow the new brokers.
+		if name == "web1" || old.isBefore("0.5.0") {
+			m.stop(t)
+			before.forgetLiveState(name)
 		}
 	}
-	users.finish()
-	l.wantSameAuditLog(today, users.acknowledged)
+	l.upgradeBrokers(today)
+	l.wantSameAuditLog(today, nil)
 	l.readEverything(today).wantAll(t, before, "after the upgrade")
 	l.wantNoFailedGrant(today, "after the upgrade")
 	l.wantRestoreInVerdict(today)
-	l.readEverything(old).wantAll(t, before, "with the released client, after the upgrade")
 	if t.Failed() {
 		return
 	}
-	t.Logf("%d requests and %d reads while brokers were upgraded, and no error", len(users.acknowledged), users.reads)
-	if r.rules == 6 {
-		l.wantUnblockWarning(today)
+	if r == previous {
+		l.wantRaiseRefused(old, today)
 	}
-	l.raiseRules(old, today)
+	l.raiseRules(today)
+	l.verifyAuditLogs(today)
 	l.readEverything(today).wantAll(t, before, "under newer rules")
 	l.upgradeHosts(today)
-	l.useReleasedClient(old)
-	if r.rules >= 8 && r.rules < event.Rules {
+	if r == previous {
+		l.wantBrokerRefusesNewerRules(old, today)
+		l.useGrant(old, "released client")
 		l.auditWithReleasedClient(old)
-	}
-	if r.rules >= 6 {
-		l.rollBackHost(old, today)
+		for _, b := range []build{old, today} { // a host can still be rolled back
+			l.restartHost(b, "db1")
+			l.useGrant(b, "db1 runs "+b.version)
+		}
 	}
 	l.continueRequests(today)
-	if r == releases[len(releases)-1] {
+	if r == previous {
 		l.runJob()
+		l.wantPreviousVerifies(l.writeEvidence(today, "with-the-cause-of-a-revocation"))
 	}
 	l.readOldFiles(old, today)
 	if r.rules >= 6 {
 		l.verifyReleasedEvidence(old, today, oldEvidence)
-		l.wantReleasedVerdict(old, l.writeEvidence(today, "with-the-cause-of-a-revocation"), 3)
 		l.continueRules6(today)
 	}
 	if r.rules >= 7 {
@@ -99,56 +95,16 @@ func (l *usedDeployment) wantRestoreInVerdict(b build) {
 	}
 }
 
-// useReleasedClient requests, approves, uses and returns a grant with a pim-ssh that has not been upgraded.
-func (l *usedDeployment) useReleasedClient(old build) {
-	l.t.Helper()
-	const what = "released client"
-	l.request(old, what, "erin", "db-admin@db1", "--for", "20m")
-	l.approve(old, what, "bob")
-	l.awaitOpen("db1", what)
-	l.users["erin"].mustRun(old, 0, "cert", "g-"+l.stems[what])
-	l.users["erin"].mustRun(old, 0, "return", "g-"+l.stems[what], "--no-wait")
-	l.users["erin"].mustRun(old, 6, "cert", "g-"+l.stems[what])
-}
-
-// auditWithReleasedClient checks what upgrading.md says about clients from 0.5.0 on, once newer rules are turned on. 0.5.0
-// can still search the audit log. Every other command that reads the log must fail and say why.
+// auditWithReleasedClient checks that, under newer rules, each command that reads the audit log fails and says why.
 func (l *usedDeployment) auditWithReleasedClient(old build) {
 	l.t.Helper()
-	frank := l.users["frank"]
-	searches := []string{"audit list --since 1d", "audit export --since 1d", "audit grants --since 1d", "audit report --out released.html"}
-	replays := []string{"audit verify", "audit list", "audit show g-" + l.stems["open"], "cluster backup new --to " + read(l.t, l.age+".pub")}
-	refused := append(replays, searches...)
-	cause := "this pim-ssh is too old"
-	if l.release.rules == 8 {
-		refused = replays
-		cause = "written by a newer pim-brokerd"
-		for _, command := range searches {
-			frank.mustRun(old, 0, strings.Fields(command)...)
-		}
-	}
-	for _, command := range refused {
-		out, talk, code := frank.run(old, strings.Fields(command)...)
-		if code != 1 || !strings.Contains(talk, cause) {
+	for _, command := range []string{"audit verify", "audit list", "audit show g-" + l.stems["open"], "audit list --since 1d",
+		"audit export --since 1d", "audit grants --since 1d", "audit report --out released.html",
+		"cluster backup new --to " + read(l.t, l.age+".pub")} {
+		out, talk, code := l.users["frank"].run(old, strings.Fields(command)...)
+		if code != 1 || !strings.Contains(talk, "this pim-ssh is too old") {
 			l.t.Errorf("%s: exit %d\n%s%s", command, code, out, talk)
 		}
-	}
-}
-
-// rollBackHost downgrades the host db1 to a release and upgrades it again. After each step, it checks that a grant opens
-// and ends there.
-func (l *usedDeployment) rollBackHost(old, today build) {
-	l.t.Helper()
-	m := l.machines["db1"]
-	for _, b := range []build{old, today} {
-		const what = "after a rollback"
-		m.stop(l.t)
-		m.runAgent(b)
-		l.request(b, what, "erin", "db-admin@db1", "--for", "20m")
-		l.approve(b, what, "bob")
-		l.awaitOpen("db1", what)
-		l.users["erin"].mustRun(b, 0, "return", "g-"+l.stems[what], "--no-wait")
-		waitFor(l.t, "the grant ends on db1", func() bool { return !m.isOpen(l.stems[what]) })
 	}
 }
 
@@ -238,14 +194,14 @@ func (l *usedDeployment) upgradeHosts(b build) {
 func (l *usedDeployment) continueRequests(b build) {
 	l.t.Helper()
 	alice := l.users["alice"]
-	alice.mustRun(b, 0, "cert", "g-"+l.stems["open"])
-	alice.mustRun(b, 6, "cert", "g-"+l.stems["revoked"])
+	alice.mustRun(b, 0, "access", "cert", "g-"+l.stems["open"])
+	alice.mustRun(b, 6, "access", "cert", "g-"+l.stems["revoked"])
 	l.approve(b, "pending", "carol")
 	l.awaitOpen("db1", "pending")
 	l.request(b, "coded again", "alice", "coded@db1", "--ticket", "INC-43", "--for", "10m", "--totp", l.phone.recovery[0])
 	l.users["bob"].mustRun(b, 0, "revoke", "g-"+l.stems["emergency"], "--wait", "50s")
-	l.users["bob"].mustRun(b, 0, "review", "g-"+l.stems["emergency"], "--why", "read the log")
-	l.users["erin"].mustRun(b, 0, "return", "g-"+l.stems["scheduled"], "--no-wait")
+	l.users["bob"].mustRun(b, 0, "access", "review", "g-"+l.stems["emergency"], "--why", "read the log")
+	l.users["erin"].mustRun(b, 0, "cancel", "g-"+l.stems["scheduled"], "--no-wait")
 	l.enrolMachine(b, "late")
 	l.users["frank"].mustAnswer(b, "audit", "verify", "--dir", filepath.Join(l.brokers["b1"].dir, "record"))
 }

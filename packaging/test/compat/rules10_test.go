@@ -5,11 +5,8 @@ package compat
 import (
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
-
-	"pim-ssh/broker/rules/event"
 )
 
 // This file creates the data that 0.7.0 introduced (rules 10), and uses it again after the upgrade.
@@ -28,7 +25,7 @@ func TestRequestsForOneCommandOutliveTheUpgrade(t *testing.T) {
 		dave := l.users["dave"]
 		write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+roleForCommands)
 		dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "--out", "chain2", "--allow-unreadable")
-		dave.mustRun(old, 0, "policy", "apply", "chain2")
+		dave.mustRun(old, 0, "policy", "propose", "chain2")
 
 		// Brokers accept a command only for a host that enforces.
 		db1 := l.machines["db1"]
@@ -46,12 +43,8 @@ func TestRequestsForOneCommandOutliveTheUpgrade(t *testing.T) {
 		bob.mustRun(old, 0, "approve", approved, "--yes")
 		pending := request("df -h")
 
-		for _, name := range brokerNames {
-			l.upgrade(today, name)
-		}
-		for rules := r.rules + 1; rules <= event.Rules; rules++ {
-			dave.mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
-		}
+		l.upgradeBrokers(today)
+		l.raiseRules(today)
 		bob.mustRun(today, 0, "approve", pending, "--yes")
 		for id, command := range map[string]string{approved: "uptime", pending: "df -h"} {
 			if shown := bob.mustRun(today, 0, "show", id, "--json"); !strings.Contains(shown, `"text":"`+command+`"`) ||

@@ -33,7 +33,7 @@ func (l *usedDeployment) useRules6(b build) {
 	l.request(b, "by label", "erin", "fleet@tier=db", "--for", "2h")
 	l.approve(b, "by label", "bob")
 	l.awaitOpen("db1", "by label")
-	dave.mustRun(b, 0, "subject", "block", "yann@corp", "--subject", "id-yann", "--why", "he has left")
+	dave.mustRun(b, 0, "block", "--subject", "id-yann", "yann@corp", "--why", "he has left")
 	write(l.t, dave.file("proposed.yaml"), strings.Replace(read(l.t, dave.file("policy.yaml")), "longest: 5h", "longest: 6h", 1))
 	l.proposal, _, _ = strings.Cut(dave.mustRun(b, 0, "policy", "propose", "proposed.yaml", "--yes"), "\n")
 	waitFor(l.t, "the proposal is in the audit log", func() bool {
@@ -42,17 +42,6 @@ func (l *usedDeployment) useRules6(b build) {
 	})
 	must(l.t, os.Mkdir(dave.file("series"), 0o700))
 	l.backUp(b, "series")
-}
-
-// wantUnblockWarning checks that a steward is told that an unblock under rules 6 revives SSO sessions.
-func (l *usedDeployment) wantUnblockWarning(b build) {
-	l.t.Helper()
-	dave := l.users["dave"]
-	dave.mustRun(b, 0, "block", "xena@corp", "--subject", "id-xena", "--why", "laptop stolen")
-	_, talk, code := dave.run(b, "unblock", "xena@corp", "--why", "new laptop")
-	if code != 0 || !strings.Contains(talk, "cluster rules 7") {
-		l.t.Errorf("unblock: exit %d\n%s", code, talk)
-	}
 }
 
 // continueRules6 checks that the grant by label covers a host that enrolled after the upgrade, and that its hosts confirm
@@ -64,7 +53,7 @@ func (l *usedDeployment) continueRules6(b build) {
 	l.users["erin"].mustRun(b, 0, "cancel", "g-"+l.stems["by label"], "--wait", "50s")
 	l.backUp(b, "series")
 	l.signRestore(b, "series") // this reads the parts that both versions wrote
-	dave.mustRun(b, 0, "subject", "unblock", "yann@corp", "--why", "he is back")
+	dave.mustRun(b, 0, "unblock", "yann@corp", "--why", "he is back")
 	l.users["carol"].mustRun(b, 0, "policy", "approve", l.proposal, "--yes")
 	if text := dave.mustRun(b, 0, "policy", "show"); !strings.Contains(text, "longest: 6h") {
 		l.t.Errorf("the proposal did not take effect:\n%s", text)

@@ -26,7 +26,7 @@ func (l *usedDeployment) addFieldsOfVersion6(text string) string {
 func (l *usedDeployment) useRules7(b build) {
 	l.t.Helper()
 	user := l.users["mallory.smith"]
-	user.mustRun(b, 0, "join", l.users["dave"].file("chain2"), "--key", user.file("key"))
+	user.mustRun(b, 0, "login", "--no-sso", l.users["dave"].file("chain2"), "--key", user.file("key"))
 	l.request(b, "admin", "mallory.smith", "read-log", "--for", "2h")
 	l.approve(b, "admin", "bob")
 }

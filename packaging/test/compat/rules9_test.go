@@ -5,12 +5,10 @@ package compat
 import (
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
 	"pim-ssh/broker/protocol/feature"
-	"pim-ssh/broker/rules/event"
 )
 
 // This file creates the data that 0.6.0 introduced (rules 9), and uses it again after the upgrade.
@@ -46,8 +44,8 @@ func TestWhatTheOnlyAdminClosedStaysClosed(t *testing.T) {
 		dave := l.users["dave"]
 		write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+roleOfTheOnlyAdmin)
 		dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "--out", "chain2", "--allow-unreadable")
-		dave.mustRun(old, 0, "policy", "apply", "chain2")
-		dave.mustRun(old, 0, "policy", "set", "auditors=[dave]", "--yes", "--allow-unreadable")
+		dave.mustRun(old, 0, "policy", "propose", "chain2")
+		dave.mustRun(old, 0, "policy", "edit", "auditors=[dave]", "--yes", "--allow-unreadable")
 		l.request(old, "own", "dave", "alone@db1")
 		grant := "g-" + l.stems["own"]
 		dave.mustRun(old, 0, "cancel", grant, "--wait", "50s")
@@ -73,12 +71,8 @@ func TestWhatTheOnlyAdminClosedStaysClosed(t *testing.T) {
 			return seen
 		}
 		before := readAll(old)
-		for _, name := range brokerNames {
-			l.upgrade(today, name)
-		}
-		for rules := r.rules + 1; rules <= event.Rules; rules++ {
-			dave.mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
-		}
+		l.upgradeBrokers(today)
+		l.raiseRules(today)
 		readAll(today).wantAll(t, before, "after the upgrade")
 		dave.mustRun(today, 4, "access", "review", grant, "--why", "once more")
 		waitFor(t, "the audit log verifies", func() bool {
@@ -113,6 +107,7 @@ func TestAResolvedForkStaysResolved(t *testing.T) {
 		l.awaitLog("db1", "same revision number")
 		db1.resolveFork(old, kept)
 
+		l.upgradeBrokers(today)
 		restartWithRival(today)
 		l.request(today, "after the fork", "alice", "db-admin@db1", "--for", "1h")
 		l.approve(today, "after the fork", "bob")

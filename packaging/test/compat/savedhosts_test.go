@@ -42,9 +42,13 @@ func TestSavedHostsOfEveryReleaseAreImportedWithoutABroker(t *testing.T) {
 		}
 
 		want := keysOf(old, "db1")
-		for _, b := range []build{today, old, today} {
+		builds := []build{today}
+		if r == previous { // with a rollback
+			builds = append(builds, old, today)
+		}
+		for _, b := range builds {
 			if db1, db2 := keysOf(b, "db1"), keysOf(b, "db2"); want == "" || db1 != want || db2 != "" {
-				t.Errorf("%s has %q for db1, want %q, and %q for the removed db2", b, db1, want, db2)
+				t.Errorf("%s has %q for db1, want %q, and %q for the removed db2", b.version, db1, want, db2)
 			}
 		}
 		store := hoststore.Open(dave.file("state/pim-ssh"), nil)

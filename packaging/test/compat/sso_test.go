@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api/issuer/issuertest"
-	"pim-ssh/broker/rules/event"
 )
 
 // ssoRoleOnAPool is the text that is appended to policy.yaml to add an identity provider, a pool, and a role that gives
@@ -43,9 +42,9 @@ func verifyLogWithSSO(t *testing.T, r release) {
 	issuer := provider.Issuer()
 	write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+strings.NewReplacer("@url@", issuer.URL, "@keys@",
 		issuer.KeysURL, "@ca@", strconv.Quote(issuer.CA), "@pool@", strings.TrimSpace(read(t, pool.file("key.pub")))).Replace(ssoRoleOnAPool))
-	dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
-	dave.mustRun(old, 0, "policy", "apply", "chain2")
-	dave.mustRun(old, 0, "host", "token", "db1", "--address", "db1", "-o", "db1.token")
+	dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "--out", "chain2")
+	dave.mustRun(old, 0, "policy", "propose", "chain2")
+	dave.mustRun(old, 0, "host", "token", "db1", "--address", "db1", "--out", "db1.token")
 	host(pool.file("key"))
 
 	provider.Add(issuertest.User{Name: "zoe", Subject: "id-zoe", Groups: []string{"developers"}})
@@ -56,7 +55,7 @@ func verifyLogWithSSO(t *testing.T, r release) {
 	l.request(old, "sso", "zoe", "cache@cache-1", "--for", "1h")
 	grant := "g-" + l.stems["sso"]
 	host(pool.file("key"), grant)
-	zoe.mustRun(old, 0, "return", grant, "--no-wait")
+	zoe.mustRun(old, 0, "cancel", grant, "--no-wait")
 	l.awaitEvent(old, "sso", "GrantReturned")
 	l.wantSameAuditLog(old, nil)
 	released := l.writeReleasedEvidence(old, "released-evidence")
@@ -73,15 +72,13 @@ func verifyLogWithSSO(t *testing.T, r release) {
 					t.Errorf("%s, %s: %s is missing:\n%s%s", stage, e.folder, want, listed, text)
 				}
 			}
-			l.wantReleasedVerdict(old, e, 1)
+			if r == previous {
+				l.wantPreviousVerifies(e)
+			}
 		}
 	}
-	for _, name := range brokerNames {
-		l.upgrade(today, name)
-	}
+	l.upgradeBrokers(today)
 	wantAll("upgraded")
-	for rules := r.rules + 1; rules <= event.Rules; rules++ {
-		dave.mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
-	}
+	l.raiseRules(today)
 	wantAll("raised")
 }

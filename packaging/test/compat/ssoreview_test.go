@@ -19,7 +19,7 @@ issuers:
   corp: {url: "@url@", keys: "@keys@", ca: @ca@, client: pim-ssh, groups: groups, lasts: 2d}
 `
 
-func TestReviewingAnSSOUserNeedsRules10(t *testing.T) {
+func TestAnSSOUserFromBeforeRules10CanBeReviewed(t *testing.T) {
 	forEach(t, releases[5:6], func(t *testing.T, r release) {
 		old := r.build(t)
 		today := currentBuild(t)
@@ -31,7 +31,7 @@ func TestReviewingAnSSOUserNeedsRules10(t *testing.T) {
 		write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+
 			strings.NewReplacer("@url@", issuer.URL, "@keys@", issuer.KeysURL, "@ca@", strconv.Quote(issuer.CA)).Replace(reviewedSSORole))
 		dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "--out", "chain2", "--allow-unreadable")
-		dave.mustRun(old, 0, "policy", "apply", "chain2")
+		dave.mustRun(old, 0, "policy", "propose", "chain2")
 
 		provider.Add(issuertest.User{Name: "zoe", Subject: "id-zoe", Groups: []string{"dba"}})
 		zoe := newUser(t, filepath.Join(l.dir, "zoe"))
@@ -41,20 +41,8 @@ func TestReviewingAnSSOUserNeedsRules10(t *testing.T) {
 		l.request(old, "sso", "zoe", "dba@db1", "--for", "1h")
 
 		remove := []string{"access", "eligibility", "remove", "dba", "zoe@corp", "--why", "moved"}
-		wantRefusal := func() {
-			t.Helper()
-			waitFor(t, "the refusal says how to turn on rules 10", func() bool {
-				_, talk, code := bob.run(today, remove...)
-				return code == 4 && strings.Contains(talk, "pim-ssh cluster rules 10")
-			})
-		}
-		wantRefusal()
-		for _, name := range brokerNames {
-			l.upgrade(today, name)
-		}
-		wantRefusal()
-
-		dave.mustRun(today, 0, "cluster", "rules", "10", "--yes")
+		l.upgradeBrokers(today)
+		l.raiseRules(today)
 		waitFor(t, "bob can answer for zoe", func() bool {
 			_, _, code := bob.run(today, remove...)
 			return code == 0
@@ -63,10 +51,6 @@ func TestReviewingAnSSOUserNeedsRules10(t *testing.T) {
 			out, _, _ := bob.run(today, "access", "eligibility", "list", "dba", "--json")
 			return strings.Contains(out, `"outcome":"remove","by":"bob"`)
 		})
-		out, talk, code := bob.run(old, "access", "eligibility", "list", "dba")
-		if code != 0 || !strings.Contains(out, "in the identity provider: corp:dba") || strings.Contains(talk, "ignored") {
-			t.Errorf("the released CLI exits with %d:\n%s%s", code, out, talk)
-		}
 		l.verifyAuditLogs(today)
 	})
 }

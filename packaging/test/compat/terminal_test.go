@@ -27,14 +27,14 @@ type phone struct {
 	recovery []string // recovery codes
 }
 
-// enrolTOTP runs `pim-ssh totp enrol` on a pseudo-terminal, and returns an authenticator with the new secret.
+// enrolTOTP runs `pim-ssh account totp enrol` on a pseudo-terminal, and returns an authenticator with the new secret.
 func (d *user) enrolTOTP(b build) *phone {
 	d.t.Helper()
 	near, far := d.terminal()
 	defer near.Close()
 	ctx, cancel := context.WithTimeout(d.t.Context(), timeout)
 	defer cancel()
-	cmd := d.command(ctx, b, "totp", "enrol")
+	cmd := d.command(ctx, b, "account", "totp", "enrol")
 	var printed, text strings.Builder
 	cmd.Stdin = far
 	cmd.Stdout = &printed

@@ -49,7 +49,7 @@ func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	dave.mustRun(b, 0, "host", "remove", "gone", "--why", "its disk was stolen", "--yes")
 	l.awaitLog("gone", "removed")
 	// Create a token for a host that enrols after the upgrade.
-	dave.mustRun(b, 0, "host", "token", "late", "--label", "tier=db", "-o", "late.token")
+	dave.mustRun(b, 0, "host", "token", "late", "--label", "tier=db", "--out", "late.token")
 	l.revise(b)
 	if r.rules >= 5 {
 		l.useOversight(b)
@@ -89,7 +89,7 @@ func (l *usedDeployment) awaitHostChecks(b build) {
 func (l *usedDeployment) enrol(b build, name, tier string) {
 	l.t.Helper()
 	dave := l.users["dave"]
-	dave.mustRun(b, 0, "host", "token", name, "--label", "tier="+tier, "--address", name, "-o", name+".token")
+	dave.mustRun(b, 0, "host", "token", name, "--label", "tier="+tier, "--address", name, "--out", name+".token")
 	l.enrolMachine(b, name)
 }
 
@@ -200,7 +200,7 @@ func (l *usedDeployment) signRestore(b build, backup string) string {
 	dave := l.users["dave"]
 	next := backup + ".restore"
 	dave.mustRun(b, 0, append([]string{"cluster", "restore", backup, "--identity", l.age, "--why", "a drill",
-		"--despite", "it is one", "--yes", "-o", next}, l.custodians...)...)
+		"--despite", "it is one", "--yes", "--out", next}, l.custodians...)...)
 	return dave.file(next)
 }
 
@@ -234,7 +234,7 @@ func (l *usedDeployment) makeRequests(b build) {
 	l.t.Helper()
 	l.request(b, "open", "alice", "db-admin@db1", "--for", "1h")
 	l.approve(b, "open", "bob")
-	l.users["alice"].mustRun(b, 0, "cert", "g-"+l.stems["open"])
+	l.users["alice"].mustRun(b, 0, "access", "cert", "g-"+l.stems["open"])
 	l.addID("extension", l.users["alice"].mustRun(b, 0, "extend", "g-"+l.stems["open"], "--for", "1h", "--why",
 		"still copying", "--no-wait"))
 	l.approve(b, "extension", "carol")
@@ -243,15 +243,15 @@ func (l *usedDeployment) makeRequests(b build) {
 	l.request(b, "scheduled", "erin", "db-admin@db1", "--at", "+2h")
 	l.approve(b, "scheduled", "gwen")
 	l.request(b, "revoked", "alice", "web-deploy@web1", "--for", "2h")
-	l.users["alice"].mustRun(b, 0, "cert", "g-"+l.stems["revoked"])
+	l.users["alice"].mustRun(b, 0, "access", "cert", "g-"+l.stems["revoked"])
 	l.awaitOpen("web1", "revoked")
 	l.users["dave"].mustRun(b, 0, "revoke", "g-"+l.stems["revoked"], "--why", "a drill")
 	l.request(b, "returned", "erin", "web-deploy@web1", "--for", "2h")
-	l.users["erin"].mustRun(b, 0, "return", "g-"+l.stems["returned"], "--no-wait")
+	l.users["erin"].mustRun(b, 0, "cancel", "g-"+l.stems["returned"], "--no-wait")
 	l.request(b, "denied", "erin", "db-admin@db1", "--for", "2h")
 	l.users["carol"].mustRun(b, 0, "deny", "r-"+l.stems["denied"], "--yes", "--why", "not today")
 	l.request(b, "withdrawn", "erin", "db-admin@db1", "--for", "3h")
-	l.users["erin"].mustRun(b, 0, "withdraw", "r-"+l.stems["withdrawn"])
+	l.users["erin"].mustRun(b, 0, "cancel", "r-"+l.stems["withdrawn"])
 	l.request(b, "emergency", "erin", "rescue@web1")
 	l.users["mallory"].mustRun(b, 4, "request", "db-admin@db1", "--why", "please", "--no-wait")
 	l.phone = l.users["alice"].enrolTOTP(b)
@@ -279,6 +279,6 @@ func (l *usedDeployment) revise(b build) {
 		text = l.addFieldsOfVersion7(text)
 	}
 	write(l.t, dave.file("policy.yaml"), text)
-	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
-	dave.mustRun(b, 0, "policy", "apply", "chain2")
+	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "--out", "chain2")
+	dave.mustRun(b, 0, "policy", "propose", "chain2")
 }

@@ -5,6 +5,7 @@ package compat
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -37,13 +38,14 @@ type backgroundUsers struct {
 // enough for the grants to expire during the test.
 const grantSeconds = 8
 
-// startUsers starts background load: heidi and ivan keep requesting short grants, and frank keeps listing the hosts.
-func (l *usedDeployment) startUsers() *backgroundUsers {
+// startUsers starts background load: heidi and ivan keep requesting short grants, and frank keeps listing the hosts
+// with the given build.
+func (l *usedDeployment) startUsers(b build) *backgroundUsers {
 	l.t.Helper()
 	ctx, stop := context.WithCancel(l.t.Context())
-	l.t.Cleanup(stop)
 	c := &backgroundUsers{deployment: l, stop: stop, acknowledged: map[uint64]broker.RequestID{},
 		keys: &brokertest.Deployment{T: l.t, Chain: l.chain(), Keys: map[statement.Person]ssh.Signer{}}}
+	l.t.Cleanup(c.finish)
 	for _, user := range []statement.Person{"heidi", "ivan"} {
 		client := c.client(user)
 		c.repeat(ctx, 700*time.Millisecond, func() error {
@@ -57,13 +59,14 @@ func (l *usedDeployment) startUsers() *backgroundUsers {
 			return err
 		})
 	}
-	frank := c.client("frank")
 	c.repeat(ctx, 700*time.Millisecond, func() error {
-		_, err := frank.Hosts(ctx)
+		if _, talk, code := l.users["frank"].run(b, "host", "list"); code != 0 {
+			return fmt.Errorf("host list exits with %d: %s", code, talk)
+		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.reads++
-		return err
+		return nil
 	})
 	return c
 }
