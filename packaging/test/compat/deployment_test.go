@@ -32,7 +32,7 @@ type server struct {
 
 var (
 	brokerNames = []string{"b1", "b2", "b3"}
-	userNames   = []string{"alice", "erin", "bob", "carol", "gwen", "dave", "frank", "mallory", "heidi", "ivan"}
+	userNames   = []string{"alice", "erin", "bob", "carol", "gwen", "dave", "frank", "mallory", "heidi", "ivan", "olga"}
 )
 
 // newDeployment sets up a deployment with the commands of the given build. It creates the keys, signs a policy, bootstraps

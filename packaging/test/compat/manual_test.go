@@ -20,8 +20,8 @@ var (
 // The released programs tell which of the words in the manual are commands and flags.
 func TestEveryCommandAndFlagInThePreviousManualIsStillKnown(t *testing.T) {
 	t.Parallel()
-	old := helpReader{newUser(t, t.TempDir()), previous.build(t)}
-	today := helpReader{old.user, currentBuild(t)}
+	old := helpReader{newUser(t, t.TempDir()), previous.build(t), map[string]string{}}
+	today := helpReader{old.user, currentBuild(t), map[string]string{}}
 	commands := map[string][]string{}
 	for call, flags := range callsInManual(t, previous) {
 		command := old.commandOf(call)
@@ -82,6 +82,14 @@ func callsInManual(t *testing.T, r release) map[string][]string {
 type helpReader struct {
 	*user
 	build build
+	helps map[string]string // by command
+}
+
+func (h helpReader) help(command string) string {
+	if _, asked := h.helps[command]; !asked {
+		h.helps[command] = h.ask(command)
+	}
+	return h.helps[command]
 }
 
 // ask runs a command with --help and any further arguments, and returns all its output.
@@ -100,7 +108,7 @@ func (h helpReader) commandOf(call string) string {
 	words := strings.Fields(call)
 	command := words[0]
 	for _, word := range words[1:] {
-		help := h.ask(command + " " + word)
+		help := h.help(command + " " + word)
 		if !isHelpFor(help, command+" "+word) {
 			break
 		}
@@ -114,7 +122,8 @@ func (h helpReader) commandOf(call string) string {
 
 func (h helpReader) hasFlag(command, flag string) bool {
 	if !strings.HasPrefix(command, "pim-ssh") { // the other programs ignore all flags beside --help
-		return regexp.MustCompile(`[ \[]` + flag + `[^a-z-]`).MatchString(h.ask(command))
+		return regexp.MustCompile(`[ \[]` + flag + `[^a-z-]`).MatchString(h.help(command))
 	}
-	return !regexp.MustCompile(`unknown (shorthand )?flag`).MatchString(h.ask(command, flag+"=1"))
+	isListed := regexp.MustCompile(`(?m)^ +(-\w, )?` + flag + `[ ,]`).MatchString(h.help(command))
+	return isListed || !regexp.MustCompile(`unknown (shorthand )?flag`).MatchString(h.ask(command, flag+"=1"))
 }

@@ -3,11 +3,12 @@
 package compat
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
+
+	"pim-ssh/broker"
 )
 
 // A subtest is named after the release that wrote the data. The cluster stays on that release's rules, because a cluster of
@@ -22,20 +23,15 @@ func TestBrokersUpgradeOneAtATimeUnderLoadAndRollBack(t *testing.T) {
 			l.upgradeHosts(old)
 			l.awaitHostChecks(old)
 		}
-		before := l.readEverything(old)
-		before.forgetLiveState(slices.Collect(maps.Keys(l.machines))...)
-
-		users := l.startUsers(old)
-		replaceEachBroker := func(b build) {
-			for _, name := range brokerNames {
-				l.upgrade(b, name)
-				users.awaitRequests()
-				l.useGrant(old, fmt.Sprintf("%s runs %s", name, b.version))
-				l.verifyAuditLogs(old)
-				l.verifyAuditLogs(today)
-			}
+		readStored := func() answers {
+			stored := l.readEverything(old)
+			stored.forgetLiveState(slices.Collect(maps.Keys(l.machines))...)
+			delete(stored, "frank: access eligibility list") // it says when each role was last used
+			return stored
 		}
-		replaceEachBroker(today)
+		before := readStored()
+
+		acknowledged := l.replaceEachBroker(today)
 		l.readEverything(old).wantAll(t, before, "with the released client, after the upgrade")
 		l.readEverything(today).wantAll(t, before, "after the upgrade")
 
@@ -47,13 +43,11 @@ func TestBrokersUpgradeOneAtATimeUnderLoadAndRollBack(t *testing.T) {
 		l.awaitOpen("db1", "pending")
 		l.users["dave"].mustRun(today, 0, "revoke", "g-"+l.stems["open"], "--why", "it is done", "--wait", "50s")
 		backup := l.backUp(today, "upgraded")
-		upgraded := l.readEverything(old)
-		upgraded.forgetLiveState(slices.Collect(maps.Keys(l.machines))...)
+		upgraded := readStored()
 
 		l.restartHost(old, "db1")
-		replaceEachBroker(old)
-		users.finish()
-		l.wantSameAuditLog(old, users.acknowledged)
+		maps.Copy(acknowledged, l.replaceEachBroker(old))
+		l.wantSameAuditLog(old, acknowledged)
 		l.readEverything(old).wantAll(t, upgraded, "after the rollback")
 		l.users["alice"].mustRun(old, 0, "access", "cert", "g-"+l.stems["new"])
 		l.users["alice"].mustRun(old, 6, "access", "cert", "g-"+l.stems["open"])
@@ -62,8 +56,27 @@ func TestBrokersUpgradeOneAtATimeUnderLoadAndRollBack(t *testing.T) {
 			t.Error("a revoked grant is open again after the rollback")
 		}
 		l.signRestore(old, backup)
-		t.Logf("%d requests and %d reads while brokers were replaced", len(users.acknowledged), users.reads)
 	})
+}
+
+// replaceEachBroker restarts one broker at a time with another build, while users and the previous release's clients keep
+// working. It returns the requests that were acknowledged meanwhile, by the index of their event.
+func (l *usedDeployment) replaceEachBroker(b build) map[uint64]broker.RequestID {
+	l.t.Helper()
+	old := previous.build(l.t)
+	users := l.startUsers(old)
+	for _, name := range brokerNames {
+		l.upgrade(b, name)
+		users.awaitRequests()
+		l.useGrant(old, name+" runs "+b.version)
+		if name == "b1" { // verify a mixed cluster with both clients
+			l.verifyAuditLogs(old)
+			l.verifyAuditLogs(currentBuild(l.t))
+		}
+	}
+	users.finish()
+	l.t.Logf("%d requests and %d reads while the brokers changed to %s", len(users.acknowledged), users.reads, b.version)
+	return users.acknowledged
 }
 
 // Hosts of 0.5.0 and later ignore unknown fields, so they need not be upgraded with the brokers.
@@ -104,17 +117,17 @@ func TestReleasedHostsGetGrantsRevocationsAndBlocksFromUpgradedBrokers(t *testin
 	})
 }
 
-// useGrant requests, approves, uses and cancels a grant on db1.
+// useGrant requests, approves, uses and cancels a grant on db1. It does so as olga, whose lists readEverything leaves out.
 func (l *usedDeployment) useGrant(b build, what string) {
 	l.t.Helper()
-	erin := l.users["erin"]
-	l.request(b, what, "erin", "db-admin@db1", "--for", "20m")
+	olga := l.users["olga"]
+	l.request(b, what, "olga", "db-admin@db1", "--for", "20m")
 	l.approve(b, what, "bob")
 	l.awaitOpen("db1", what)
 	grant := "g-" + l.stems[what]
-	erin.mustRun(b, 0, "access", "cert", grant)
-	erin.mustRun(b, 0, "cancel", grant, "--wait", "50s")
-	erin.mustRun(b, 6, "access", "cert", grant)
+	olga.mustRun(b, 0, "access", "cert", grant)
+	olga.mustRun(b, 0, "cancel", grant, "--wait", "50s")
+	olga.mustRun(b, 6, "access", "cert", grant)
 	waitFor(l.t, what+": the grant ends on db1", func() bool { return !l.machines["db1"].isOpen(l.stems[what]) })
 }
 

@@ -13,7 +13,8 @@ people:
   mallory: {keys: ["@mallory@"]}
   heidi: {keys: ["@heidi@"]}
   ivan: {keys: ["@ivan@"]}
-groups: {engineers: [alice, erin], approvers: [bob, carol, gwen]}
+  olga: {keys: ["@olga@"]}
+groups: {engineers: [alice, erin, olga], approvers: [bob, carol, gwen]}
 stewards: {threshold: 1, people: [dave]}
 operators: [dave]
 auditors: [frank]
