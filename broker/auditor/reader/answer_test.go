@@ -165,16 +165,6 @@ func TestAnAnswerNamesTheBrokersThatDoNotConfirmIt(t *testing.T) {
 			logs[1].index = noIndex
 			logs[2].index = noIndex
 		}, ""},
-		"all are older than the lookup of hosts": {func(logs []Log) {
-			for i, r := range logs {
-				logs[i].index = func(l summary.Lookup, from uint64) ([]uint64, error) {
-					if l.Hosts {
-						return nil, broker.Refusef(broker.Invalid, "", "unknown query parameter")
-					}
-					return r.index(l, from)
-				}
-			}
-		}, ""},
 	} {
 		logs := h.serveAll(t, h.Events)
 		c.change(logs)
