@@ -55,7 +55,7 @@ func TestAGrantByLabelCoversLaterHosts(t *testing.T) {
 	c.wantRefused(approved("root", nil, nil), "labels-not-allowed")
 }
 
-func TestWhichGrantsAreMeantForAHost(t *testing.T) {
+func TestGrantCoversHostByNameOrByLabelIfItsRoleIncludesTheHost(t *testing.T) {
 	for name, c := range map[string]struct {
 		grant broker.Grant
 		want  bool
@@ -71,7 +71,7 @@ func TestWhichGrantsAreMeantForAHost(t *testing.T) {
 	}
 }
 
-func TestLastSelectingFindsTheRevisionBeforeAHostLeftTheRole(t *testing.T) {
+func TestLookupFindsTheLastRevisionBeforeAHostLeftTheRole(t *testing.T) {
 	dep := newDeployment(t)
 	dep.revise(changeRole("db-admin", func(r *policy.Role) { r.Hosts.Labels = map[string]string{"tier": "web"} }))
 	grant := broker.Grant{Role: "db-admin", Labels: db1.Labels}

@@ -22,7 +22,7 @@ func (dep *deployment) proveCommand(c statement.Command, approvers ...statement.
 
 var uptime = statement.Command{Account: "postgres", Text: "uptime"}
 
-func TestACommandsGrantGivesOneLoginAndNothingElse(t *testing.T) {
+func TestSingleCommandGrantGivesOneLoginAndNoOtherPrivileges(t *testing.T) {
 	dep := newDeployment(t)
 	dep.revise(changeRole("db-admin", func(r *policy.Role) {
 		r.Accounts = []statement.Account{"backup", "postgres"}
@@ -52,7 +52,7 @@ func TestACommandsGrantGivesOneLoginAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestARoleWithCommandsOnlyGivesNoShell(t *testing.T) {
+func TestRoleLimitedToSingleCommandsGivesNoShell(t *testing.T) {
 	dep := newDeployment(t)
 	dep.revise(changeRole("db-admin", func(r *policy.Role) {
 		r.Sudo = nil

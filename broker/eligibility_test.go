@@ -22,7 +22,7 @@ func (l limitedEligibility) apply(r *policy.Role) {
 }
 
 // alice requests 1800 s on db1 and db2 under the first of the revisions, and bob approves at once.
-func TestAWindowEndsWithEligibility(t *testing.T) {
+func TestGrantWindowEndsWhenEligibilityEnds(t *testing.T) {
 	const never = -1
 	now := brokertest.Now()
 	span := func(from, until statement.Time, hosts ...statement.HostName) policy.Eligibility {
@@ -90,7 +90,7 @@ func TestAWindowEndsWithEligibility(t *testing.T) {
 }
 
 // alice signs the request and a certificate statement with these keys; nobody approves.
-func TestWhatARoleWithoutApprovalDemandsOfTheRequester(t *testing.T) {
+func TestRoleWithoutApprovalRequiresReasonAndSecurityKey(t *testing.T) {
 	plain := key("alice")
 	pin := brokertest.SecurityKey("alice")
 	touch := pin.WithFlags(signtest.Presence)
@@ -135,7 +135,7 @@ func TestWhatARoleWithoutApprovalDemandsOfTheRequester(t *testing.T) {
 	}
 }
 
-func TestAnActiveUserNeedsNoApprovalButMustSignIn(t *testing.T) {
+func TestPreapprovedUserNeedsNoApprovalButStillNeedsSSOLogin(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, _ *policy.Document) {
 		r.Eligible = []policy.Name{"erin"}
 		r.Active = []policy.Eligibility{{Who: "alice"}}
@@ -148,7 +148,7 @@ func TestAnActiveUserNeedsNoApprovalButMustSignIn(t *testing.T) {
 	}
 }
 
-func TestSigningInDoesNotReplaceATouch(t *testing.T) {
+func TestSSOLoginDoesNotReplaceSecurityKeyTouch(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, doc *policy.Document) {
 		brokertest.AddSecurityKeys(doc, "alice")
 		r.Eligible = []policy.Name{"alice"}
@@ -158,7 +158,7 @@ func TestSigningInDoesNotReplaceATouch(t *testing.T) {
 	c.wantRefused(c.dossier("alice"), "touch-missing")
 }
 
-func TestWithoutApprovalMFAMustBeFreshAtTheScheduledStart(t *testing.T) {
+func TestScheduledGrantWithoutApproversNeedsMFAThatIsRecentAtItsStart(t *testing.T) {
 	for _, approvers := range [][]statement.Person{nil, {"bob"}} {
 		c := newCompany(t, func(r *policy.Role, _ *policy.Document) {
 			r.Factors = policy.Factors{Ask: policy.SignInFactor, Fresh: 300}

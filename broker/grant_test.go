@@ -14,7 +14,7 @@ import (
 
 // Programs may pass a Grant on, store it, and make one up without a stem and keys to ask "would this role work here?".
 // Without a stem it names no unit, principal or sudoers file, and without keys no certificate fits it.
-func TestOnlyProveMakesAGrant(t *testing.T) {
+func TestOnlyProveFunctionConstructsGrants(t *testing.T) {
 	var makers, exported []string
 	set := token.NewFileSet()
 	err := filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {

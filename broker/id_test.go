@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestIDsShareTheStemAndParseStrictly(t *testing.T) {
+func TestRequestAndGrantIDsHaveTheSameSuffix(t *testing.T) {
 	stem := StemOf(statement.HashOf([]byte("a request")))
 	if got, err := ParseStem(string(stem)); err != nil || got != stem {
 		t.Errorf("stem %v", err)
@@ -42,7 +42,7 @@ func TestIDsShareTheStemAndParseStrictly(t *testing.T) {
 	}
 }
 
-func TestDecodingAnIDParsesIt(t *testing.T) {
+func TestUnmarshalTextRejectsMalformedIDs(t *testing.T) {
 	stem := strings.Repeat("a", 26)
 	for text, into := range map[string]encoding.TextUnmarshaler{
 		stem: new(Stem), "r-" + stem: new(RequestID), "g-" + stem: new(GrantID),

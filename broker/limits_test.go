@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestADossierHoldsALimitedNumberOfStatements(t *testing.T) {
+func TestGrantProofWithTooManyDecisionsOrCertificatesIsRefused(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	yes := dep.signApproval("bob", p)
@@ -28,7 +28,7 @@ func TestADossierHoldsALimitedNumberOfStatements(t *testing.T) {
 	}
 }
 
-func TestAnApprovalMayComeAtTheLastSecondAndRepeatTheDuration(t *testing.T) {
+func TestApprovalAtLastSecondWithUnchangedDurationIsValid(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	dep.now += 3600
@@ -43,7 +43,7 @@ func TestAnApprovalMayComeAtTheLastSecondAndRepeatTheDuration(t *testing.T) {
 	}
 }
 
-func TestTheFirstSecondsOfAGrantOnAHost(t *testing.T) {
+func TestHostRefusesGrantIfItEndedOrIsOlderThanARestoreOrEnrolment(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	now := dep.now
@@ -76,7 +76,7 @@ func TestTheFirstSecondsOfAGrantOnAHost(t *testing.T) {
 	}
 }
 
-func TestAnAdminRoleGivesNeitherHostsNorKeys(t *testing.T) {
+func TestAdminRoleGrantCannotIncludeHostsOrCertificateKeys(t *testing.T) {
 	dep := newDeployment(t)
 	dep.revise(brokertest.WithAdminRoles)
 	draft := dep.draftRequest("erin", "operator", "db1")

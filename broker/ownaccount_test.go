@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOwnAccountIsForListedKeysAndDirectoryPeople(t *testing.T) {
+func TestListedUserNeedsAListedKeyToLogInToTheirPersonalAccount(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, _ *policy.Document) { r.OwnAccount = policy.OwnAccountOpen })
 	c.logIn("zoe@corp", "zoe", nil)
 	for person, account := range map[statement.Person]statement.Account{"alice": "alice", "zoe@corp": "zoe"} {
@@ -23,7 +23,7 @@ func TestOwnAccountIsForListedKeysAndDirectoryPeople(t *testing.T) {
 }
 
 // No valid policy lets a CI job request such a role, so this check is the second of two.
-func TestOwnAccountNeedsASignInThatNamesOne(t *testing.T) {
+func TestIdentityWithoutAnAccountGetsNoLoginToAPersonalAccount(t *testing.T) {
 	doc := &policy.Document{Roles: map[statement.RoleName]policy.Role{
 		"shell": {Eligible: []policy.Name{"deploy"}, OwnAccount: policy.OwnAccountOpen}}}
 	r := broker.SignedRequest{SignedIn: &policy.SignIn{Person: "deploy", Machine: true}}
@@ -37,7 +37,7 @@ func TestOwnAccountNeedsASignInThatNamesOne(t *testing.T) {
 	}
 }
 
-func TestOwnAccountIsClosedUnlessTheRoleSaysSo(t *testing.T) {
+func TestLoginToPersonalAccountIsDeniedUnlessRoleAllowsIt(t *testing.T) {
 	c := newCompany(t, nil)
 	if g := c.prove(c.dossier("alice", "bob")); g.OpensOwn("alice") || !slices.Equal(g.Logins(), g.Accounts) {
 		t.Errorf("alice logs in as %v", g.Logins())

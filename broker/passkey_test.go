@@ -29,7 +29,7 @@ func withPasskeys(t *testing.T, needs, takes int, factor policy.FactorKind) *bro
 }
 
 // A compromised page gets a tap from each approver, and has it sign what it likes.
-func TestThreatPageGetsNoMoreApprovalsThanTheRoleTakes(t *testing.T) {
+func TestThreat_MobileApprovalServerCannotUseMorePasskeysThanRoleAllows(t *testing.T) {
 	for _, c := range []struct {
 		needs, takes int
 		taps, keys   []statement.Person
@@ -56,7 +56,7 @@ func TestThreatPageGetsNoMoreApprovalsThanTheRoleTakes(t *testing.T) {
 	}
 }
 
-func TestThreatPasskeyCountsOnlyOnThePolicysPage(t *testing.T) {
+func TestThreat_PasskeyIsValidOnlyOnTheApprovalServerThatPolicyNames(t *testing.T) {
 	d := withPasskeys(t, 1, 1, policy.SecurityKey)
 	for what, c := range map[string]struct {
 		change func(*signtest.Passkey)
@@ -84,7 +84,7 @@ func TestThreatPasskeyCountsOnlyOnThePolicysPage(t *testing.T) {
 	}
 }
 
-func TestAPasskeysApprovalIsRefusedWithItsReason(t *testing.T) {
+func TestRefusedPasskeyApprovalHasSpecificErrorCode(t *testing.T) {
 	for takes, want := range []broker.Code{"passkey-not-taken", "key-foreign"} {
 		d := withPasskeys(t, 1, takes, policy.NoFactor)
 		if want == "key-foreign" { // a passkey signs without a token
@@ -98,7 +98,7 @@ func TestAPasskeysApprovalIsRefusedWithItsReason(t *testing.T) {
 	}
 }
 
-func TestThreatPasskeySignsNoRequestCertificateOrPolicy(t *testing.T) {
+func TestThreat_PasskeyCannotSignRequestsCertificatesOrPolicies(t *testing.T) {
 	d := withPasskeys(t, 1, 1, policy.NoFactor)
 	key := brokertest.Passkey("alice")
 	honest := d.Dossier("alice", "db-admin", "db1", 600, d.Keys["alice"], "bob")

@@ -18,7 +18,7 @@ type attacker struct {
 	yes     statement.Proof // bob's approval of it
 }
 
-func TestProveRefusesForgedDossiers(t *testing.T) {
+func TestForgedGrantProofsAreRefused(t *testing.T) {
 	cases := map[string]struct {
 		forge func(a attacker) broker.Dossier
 		kind  broker.Kind
@@ -259,7 +259,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 	}
 }
 
-func TestAGrantIsNotLiveOnOtherHostsOrAtOtherTimes(t *testing.T) {
+func TestGrantIsNotValidOnOtherHostsOrOutsideItsWindow(t *testing.T) {
 	cases := map[string]struct {
 		host broker.Host
 		at   statement.Seconds // after the approval
@@ -303,7 +303,7 @@ func TestAGrantIsNotLiveOnOtherHostsOrAtOtherTimes(t *testing.T) {
 	}
 }
 
-func TestTheZeroValuesDeny(t *testing.T) {
+func TestZeroValuePolicyAndGrantDenyAccess(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	d := dep.dossier(p, dep.signApproval("bob", p))
@@ -324,7 +324,7 @@ func TestTheZeroValuesDeny(t *testing.T) {
 	}
 }
 
-func TestTheWindowIsComputedFromSignedBytes(t *testing.T) {
+func TestGrantWindowIsComputedFromSignedRequestAndApprovals(t *testing.T) {
 	type yes struct {
 		person   statement.Person
 		after    statement.Seconds

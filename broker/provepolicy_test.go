@@ -10,7 +10,7 @@ import (
 )
 
 // Not the policy of the day when the dossier was made.
-func TestProveUsesTheCurrentPolicy(t *testing.T) {
+func TestGrantProofIsCheckedAgainstCurrentPolicy(t *testing.T) {
 	only := func(names ...policy.Name) func(*policy.Role) { return func(r *policy.Role) { r.Eligible = names } }
 	approvers := func(count int, names ...policy.Name) func(*policy.Role) {
 		return func(r *policy.Role) { r.Approvals = policy.Approvals{Count: count, From: names} }
@@ -74,7 +74,7 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 }
 
 // A host or broker with an old policy must notice: each statement names the newest policy that its signer had.
-func TestProveIsUnavailableUntilItHasTheStatementsPolicy(t *testing.T) {
+func TestGrantProofCannotBeVerifiedUntilTheRevisionItNamesIsKnown(t *testing.T) {
 	dep := newDeployment(t)
 	old := dep.Chain
 	dep.revise(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))

@@ -25,7 +25,7 @@ func quorumOf(first policy.Part, more ...policy.Part) func(*policy.Document) {
 
 func part(count int, from ...policy.Name) policy.Part { return policy.Part{Count: count, From: from} }
 
-func TestEveryPartOfAQuorumNeedsItsOwnPeople(t *testing.T) {
+func TestEveryPartOfQuorumNeedsDistinctApprovers(t *testing.T) {
 	both := quorumOf(part(1, "security"), part(1, "sre"))
 	cases := map[string]struct {
 		parts func(*policy.Document)
@@ -70,7 +70,7 @@ func TestEveryPartOfAQuorumNeedsItsOwnPeople(t *testing.T) {
 	}
 }
 
-func TestAnApprovalCountsOnlyAsTheRoleDemands(t *testing.T) {
+func TestApprovalDoesNotCountIfTooEarlyExpiredOrWithoutRequiredReason(t *testing.T) {
 	fallback := func(r *policy.Role) { r.Fallback = []policy.Fallback{{After: 600, From: []policy.Name{"dave"}}} }
 	withReason := func(r *policy.Role) { r.ApproverReason = true }
 	two := func(r *policy.Role) { r.Approvals.Count = 2 }
@@ -115,7 +115,7 @@ func TestAnApprovalCountsOnlyAsTheRoleDemands(t *testing.T) {
 }
 
 // An approval counts only for the part for which it was valid, and an expired one hides no other.
-func TestApprovalsAtDifferentTimesAreNotCombined(t *testing.T) {
+func TestApprovalsCountTogetherOnlyIfValidAtTheSameTime(t *testing.T) {
 	dep := newDeployment(t)
 	dep.revise(changeRole("db-admin", func(r *policy.Role) {
 		r.Approvals.From = []policy.Name{"bob", "gwen"}
@@ -147,7 +147,7 @@ func TestNobodyMayDecideTheirOwnRequest(t *testing.T) {
 	}
 }
 
-func TestNeedsNamesWhoMayFillTheQuorum(t *testing.T) {
+func TestListOfMissingApprovalsNamesWhoCanStillApprove(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("bob", "root", "db1")
 	other := dep.signRequest("alice", "root", "db1")
@@ -180,7 +180,7 @@ func TestNeedsNamesWhoMayFillTheQuorum(t *testing.T) {
 	}
 }
 
-func TestWhoMayRevoke(t *testing.T) {
+func TestOnlyStewardsOperatorsAndApproversMayRevoke(t *testing.T) {
 	doc := brokertest.Policy(brokertest.Now(), publicKeyOf)
 	doc.Stewards.People = []statement.Person{"dave"}
 	doc.Operators = []statement.Person{"erin"}

@@ -12,7 +12,7 @@ func span(person statement.Person, asked, until statement.Time) broker.RequestSp
 	return broker.RequestSpan{Person: person, Asked: asked, Until: until}
 }
 
-func TestASpanLastsUntilTheLatestWindowEnds(t *testing.T) {
+func TestTimeSpanOfRequestLastsUntilLatestPossibleEndOfItsGrant(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	for range 2 { // the second time, the request is remembered
@@ -28,7 +28,7 @@ func TestASpanLastsUntilTheLatestWindowEnds(t *testing.T) {
 	}
 }
 
-func TestWhatASpanCovers(t *testing.T) {
+func TestTimeSpanOfRequestDoesNotCoverOtherUsersOrLaterTimes(t *testing.T) {
 	for _, c := range []struct {
 		span, other broker.RequestSpan
 		want        bool
@@ -46,7 +46,7 @@ func TestWhatASpanCovers(t *testing.T) {
 	}
 }
 
-func TestJoiningAndNarrowingSpans(t *testing.T) {
+func TestMergedTimeSpanOfTwoRequestsCoversBoth(t *testing.T) {
 	var none broker.RequestSpan
 	alice := span("alice", 10, 30)
 	asked := statement.Time(5).Add(broker.MaxAhead)

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestWhoMustSignARestore(t *testing.T) {
+func TestRestoreNeedsOperatorSignaturePlusCustodiansIfConfigured(t *testing.T) {
 	dep := newDeployment(t)
 	simple := dep.Chain
 	dep.revise(func(doc *policy.Document) {
@@ -51,7 +51,7 @@ func TestWhoMustSignARestore(t *testing.T) {
 	}
 }
 
-func TestRestoresAreOrderedByEpochAndThenByTime(t *testing.T) {
+func TestRestoresAreOrderedByTheirNumberAndThenByTime(t *testing.T) {
 	restore := func(epoch uint64, created statement.Time) statement.Restore {
 		return statement.Restore{Epoch: epoch, Head: statement.Head{Created: created}}
 	}

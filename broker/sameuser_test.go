@@ -13,7 +13,7 @@ import (
 
 // The policy has a subject for bob that is not the one in his tokens: he mistyped it or lied, or his account at the
 // provider was created again.
-func TestAWrongSubjectDoesNotMakeOneHumanTwoUsers(t *testing.T) {
+func TestUserCannotSelfApproveOrApproveTwiceEvenIfTheirSubjectIsWrong(t *testing.T) {
 	for name, c := range map[string]struct {
 		signers []string // the requester and two approvers; "sso:" logs in with that name
 		granted bool
@@ -64,7 +64,7 @@ func TestAWrongSubjectDoesNotMakeOneHumanTwoUsers(t *testing.T) {
 	}
 }
 
-func TestOnlyRolesThatNeedAnAccountRefuseAUserWithoutOne(t *testing.T) {
+func TestUserNeedsAPersonalAccountOnlyForRolesThatGiveSudoOrGroups(t *testing.T) {
 	for name, c := range map[string]struct {
 		edit func(*policy.Role)
 		want broker.Code

@@ -95,7 +95,7 @@ func (c company) wantRefused(d broker.Dossier, want broker.Code) {
 
 func secondsAgo(s statement.Seconds) int64 { return int64(brokertest.Now().Add(-s)) }
 
-func TestSomebodyFromTheDirectoryGetsAGrant(t *testing.T) {
+func TestUnlistedSSOUserCanGetGrant(t *testing.T) {
 	c := newCompany(t, func(_ *policy.Role, doc *policy.Document) {
 		corp := doc.Issuers["corp"]
 		corp.Domain = "corp.example"
@@ -111,7 +111,7 @@ func TestSomebodyFromTheDirectoryGetsAGrant(t *testing.T) {
 	c.wantRefused(c.dossier(c.Join(c.corp, "engineers", "engineers", "approvers"), "bob"), "not-eligible")
 }
 
-func TestThreatATokenSaysSomethingElse(t *testing.T) {
+func TestThreat_IDTokenWithWrongClaimsIsRefused(t *testing.T) {
 	for name, one := range map[string]struct {
 		claims brokertest.Claims
 		want   broker.Code
@@ -142,14 +142,14 @@ func TestThreatATokenSaysSomethingElse(t *testing.T) {
 	}
 }
 
-func TestThreatATokenClaimsASharedAccount(t *testing.T) {
+func TestThreat_IDTokenCannotClaimSharedAccount(t *testing.T) {
 	for _, account := range []string{"POSTGRES", "root", "breakglass"} {
 		c := newCompany(t, nil)
 		c.wantRefused(c.dossier(c.Join(c.corp, account, "dba"), "bob"), "own-account-none")
 	}
 }
 
-func TestThreatATokenIsForged(t *testing.T) {
+func TestThreat_ForgedIDTokenIsRefused(t *testing.T) {
 	c := newCompany(t, nil)
 	key := brokertest.Key(t)
 	forger := brokertest.NewProvider(t, "corp")
@@ -190,7 +190,7 @@ func TestThreatATokenIsForged(t *testing.T) {
 	c.wantRefused(c.dossier("zoe@corp", "bob"), "key-taken")
 }
 
-func TestOnlyKeysFromThePolicysAddressCount(t *testing.T) {
+func TestOnlyProviderKeysFromPolicysKeysURLAreTrusted(t *testing.T) {
 	from := policy.KeySource{URL: "https://corp.test/keys"}
 	c := newCompany(t, func(_ *policy.Role, doc *policy.Document) {
 		corp := doc.Issuers["corp"]
@@ -214,7 +214,7 @@ func TestOnlyKeysFromThePolicysAddressCount(t *testing.T) {
 	c.prove(d)
 }
 
-func TestOnlyStatementsWithATokenHaveASignIn(t *testing.T) {
+func TestGrantProofHasAnSSOLoginOnlyForSignersWhoSentAnIDToken(t *testing.T) {
 	c := newCompany(t, directoryApproves(1))
 	d := c.dossier("alice", "bob", c.Join(c.corp, "lea", "leads"))
 	if got := broker.SignInsOf(d); len(got) != 1 || got[0].Issuer != "corp" {
@@ -225,7 +225,7 @@ func TestOnlyStatementsWithATokenHaveASignIn(t *testing.T) {
 	}
 }
 
-func TestThreatAWindowOutlastsItsSignIn(t *testing.T) {
+func TestThreat_GrantCannotOutlastSSOSession(t *testing.T) {
 	c := newCompany(t, directoryApproves(1))
 	old := secondsAgo(statement.Day - 600)
 	end := statement.Time(old).Add(statement.Day)
@@ -258,7 +258,7 @@ func TestThreatAWindowOutlastsItsSignIn(t *testing.T) {
 	}
 }
 
-func TestThreatOneHumanCountsTwice(t *testing.T) {
+func TestThreat_OneUserCannotApproveTwiceUnderTwoNames(t *testing.T) {
 	c := newCompany(t, directoryApproves(2))
 	both := brokertest.Claims{"groups": []string{"dba", "leads"}}
 	c.logIn("lea@corp", "lea", both)
@@ -278,7 +278,7 @@ func TestThreatOneHumanCountsTwice(t *testing.T) {
 	c.wantRefused(alices, "decision-repeated")
 }
 
-func TestThreatAProviderActsAsAListedPerson(t *testing.T) {
+func TestThreat_IdentityProviderCannotImpersonateListedUser(t *testing.T) {
 	c := newCompany(t, nil)
 	listed := c.Keys["alice"]
 	for _, person := range []statement.Person{"alice", "bob", "dave", "frank"} {
@@ -302,7 +302,7 @@ func TestThreatAProviderActsAsAListedPerson(t *testing.T) {
 	}
 }
 
-func TestThreatAnotherSignInJoinsAnApprovedGrant(t *testing.T) {
+func TestThreat_AnotherSSOSessionCannotAddKeyToGrant(t *testing.T) {
 	c := newCompany(t, nil)
 	zoe := c.Join(c.corp, "zoe", "dba")
 	d := c.dossier(zoe, "bob")
@@ -320,7 +320,7 @@ func TestThreatAnotherSignInJoinsAnApprovedGrant(t *testing.T) {
 	c.wantRefused(withKey(), "certificate-other-sign-in")
 }
 
-func TestASecondFactorBySignIn(t *testing.T) {
+func TestRoleCanRequireRecentMFAAtIdentityProvider(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, doc *policy.Document) {
 		directoryApproves(1)(r, doc)
 		r.Factors = policy.Factors{Ask: policy.SignInFactor, Approve: policy.SignInFactor, Fresh: 300}
@@ -345,7 +345,7 @@ func TestASecondFactorBySignIn(t *testing.T) {
 	c.wantRefused(d, "sign-in-not-fresh") // dating the approval back does not help
 }
 
-func TestARoleCanNeedListedPeopleToSignIn(t *testing.T) {
+func TestRoleCanRequireSSOLoginFromListedUsers(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, _ *policy.Document) {
 		r.Eligible = []policy.Name{"alice"}
 		r.SignIn = "corp"
@@ -357,7 +357,7 @@ func TestARoleCanNeedListedPeopleToSignIn(t *testing.T) {
 	c.prove(c.dossier("alice", "bob"))
 }
 
-func TestAMachineGetsAGrantByExactClaims(t *testing.T) {
+func TestWorkloadIdentityGetsGrantOnlyWithExactClaims(t *testing.T) {
 	c := newCompany(t, directoryApproves(1))
 	job := func(claims brokertest.Claims) broker.Dossier {
 		c.logInJob(claims)
@@ -381,7 +381,7 @@ func TestAMachineGetsAGrantByExactClaims(t *testing.T) {
 	c.wantRefused(c.dossier("zoe@ci", "bob"), "issuer-for-machines")
 }
 
-func TestThreatAnUnlistedKeyClaimsToBeASecurityKey(t *testing.T) {
+func TestThreat_KeyCountsAsASecurityKeyOnlyIfThePolicyListsIt(t *testing.T) {
 	listed := signtest.SecurityEd25519("alice").WithFlags(0x05)
 	c := newCompany(t, func(r *policy.Role, doc *policy.Document) {
 		alice := doc.People["alice"]

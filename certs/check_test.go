@@ -17,8 +17,9 @@ import (
 	"pim-ssh/certs"
 )
 
-// TestWrongCertificateIsRefused tries what an attacker with a real CA key could sign, and what one without it could.
-func TestWrongCertificateIsRefused(t *testing.T) {
+// TestCertificateWithWrongCATypeOrPrincipalIsRefused tries what an attacker with a real CA key could sign, and what one
+// without it could.
+func TestCertificateWithWrongCATypeOrPrincipalIsRefused(t *testing.T) {
 	type cert = ssh.Certificate
 	p384, err := ssh.NewSignerFromKey(signtest.P384("x"))
 	if err != nil {
@@ -136,7 +137,7 @@ func TestSHA1SignatureByAnRSACAIsRefused(t *testing.T) {
 	}
 }
 
-func TestCertificateIsCheckedAgainstWhatIsWanted(t *testing.T) {
+func TestCertificateMustMatchExpectedCAPrincipalAndExtensions(t *testing.T) {
 	securityKey := signtest.SecurityEd25519("ca")
 	for name, c := range map[string]struct {
 		by   ssh.Signer
@@ -164,8 +165,8 @@ func TestCertificateIsCheckedAgainstWhatIsWanted(t *testing.T) {
 	}
 }
 
-// TestEmptyWantFitsNothing checks that an empty list never means everybody.
-func TestEmptyWantFitsNothing(t *testing.T) {
+// TestCertificateCheckRefusesEverythingIfItsExpectedValuesAreEmpty checks that an empty list never means everybody.
+func TestCertificateCheckRefusesEverythingIfItsExpectedValuesAreEmpty(t *testing.T) {
 	good := signCertificate(t, ca, func(*ssh.Certificate) {})
 	if err := certs.Check(good, want(), from); err != nil {
 		t.Fatal(err)
@@ -201,8 +202,9 @@ func TestCertificateIsValidInItsWindowOnly(t *testing.T) {
 	}
 }
 
-// TestWrongLineIsRefused tries certificates in place of public keys, nested ones, and lines that are too long.
-func TestWrongLineIsRefused(t *testing.T) {
+// TestMalformedCertificateLineIsRefused tries certificates in place of public keys, nested ones, and lines that are too
+// long.
+func TestMalformedCertificateLineIsRefused(t *testing.T) {
 	good := bytes.TrimSuffix(ssh.MarshalAuthorizedKey(signCertificate(t, ca, func(*ssh.Certificate) {})), []byte("\n"))
 	if _, err := certs.Parse(append(bytes.Clone(good), '\n')); err != nil {
 		t.Fatal(err)
@@ -244,7 +246,7 @@ func TestWrongLineIsRefused(t *testing.T) {
 	}
 }
 
-func TestParseSaysWhatIsWrongWithALine(t *testing.T) {
+func TestCertificateParseErrorsExplainTheProblem(t *testing.T) {
 	cert := signCertificate(t, ca, func(*ssh.Certificate) {})
 	respelled := wireOf(cert.Marshal())
 	respelled.Extensions = string(ssh.Marshal(struct{ Name, Value string }{certs.PermitPTY, "\x00\x00\x00\x00"}))
@@ -310,9 +312,9 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// TestCheckOfCertificatesBySSHKeygen checks certificates that ssh-keygen -s made. Those with our options pass, those
-// with its defaults do not.
-func TestCheckOfCertificatesBySSHKeygen(t *testing.T) {
+// TestSSHKeygenCertificatesPassOnlyWithExpectedOptions checks certificates that ssh-keygen -s made. Those with our
+// options pass, those with its defaults do not.
+func TestSSHKeygenCertificatesPassOnlyWithExpectedOptions(t *testing.T) {
 	base := []string{"-I", "x", "-n", principal, "-V", "20261123080000Z:20261123090000Z", "-z", "7"}
 	exact := append([]string{"-O", "clear", "-O", "permit-pty"}, base...)
 	with := func(more ...string) []string { return append(append([]string{}, exact...), more...) }

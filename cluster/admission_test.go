@@ -92,9 +92,9 @@ func TestRemovedBrokerIsRefusedUnderAnyID(t *testing.T) {
 	})
 }
 
-// TestMessagesMustNameTheirSender has the owned broker b2 greet as itself and then stand for election, send entries and
-// call an election in the name of another: raft itself would believe it, and its term would show.
-func TestMessagesMustNameTheirSender(t *testing.T) {
+// TestRaftMessagesWithSpoofedSenderAreRefused has the owned broker b2 greet as itself and then stand for election, send
+// entries and call an election in the name of another: raft itself would believe it, and its term would show.
+func TestRaftMessagesWithSpoofedSenderAreRefused(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		owned := r.Followers()[0]
 		victim := r.Leader()

@@ -33,7 +33,7 @@ func (w forgingPeers) ArchiveSnapshot(ctx context.Context, from statement.Broker
 }
 
 // The carryover has the true sum and state, and an operator's statement in the record. Only a kept event differs.
-func TestAFollowerCannotPassOnAnUntrueCarryover(t *testing.T) {
+func TestForgedArchiveSnapshotFromFollowerIsRefused(t *testing.T) {
 	var untrue atomic.Pointer[forgedArchiveSnapshot]
 	setup := clustertest.Setup{Keep: 1, Peers: func(honest transport.Peers) transport.Peers { return forgingPeers{honest, &untrue} }}
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {

@@ -9,10 +9,10 @@ import (
 	"pim-ssh/cluster/clustertest"
 )
 
-// TestCandidateWithAStaleLeaderLetsOthersLead has the last heartbeat of a leader that is gone reach a broker which
-// already stands for election: raft then keeps that leader for as long as it stands, and denies everybody else its
-// vote. It cannot win itself, because it was away.
-func TestCandidateWithAStaleLeaderLetsOthersLead(t *testing.T) {
+// TestCandidateThatStillBelievesInADeadLeaderDoesNotBlockTheElection has the last heartbeat of a leader that is gone
+// reach a broker which already stands for election: raft then keeps that leader for as long as it stands, and denies
+// everybody else its vote. It cannot win itself, because it was away.
+func TestCandidateThatStillBelievesInADeadLeaderDoesNotBlockTheElection(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		gone := r.Leader()
 		others := r.Followers()

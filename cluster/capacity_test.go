@@ -76,7 +76,7 @@ func (l *singleNode) grantAdmin(person statement.Person, role statement.RoleName
 	}))
 }
 
-func TestAStewardStopsARevisionOnAnAlmostFullDisk(t *testing.T) {
+func TestStewardCanCancelAPendingRevisionEvenIfTheDiskIsAlmostFull(t *testing.T) {
 	l := newSingleNode(t)
 	d := l.deployment
 	l.revise(func(doc *policy.Document) {
@@ -99,7 +99,7 @@ func TestAStewardStopsARevisionOnAnAlmostFullDisk(t *testing.T) {
 	}
 }
 
-func TestAnEligibleOperatorFreesAnAlmostFullDisk(t *testing.T) {
+func TestUserEligibleToBeOperatorCanFreeSpaceOnAnAlmostFullDisk(t *testing.T) {
 	for name, left := range map[string]statement.Seconds{
 		"the policy is valid":           statement.Day,
 		"the policy is about to expire": 60,
@@ -135,7 +135,7 @@ func TestAnEligibleOperatorFreesAnAlmostFullDisk(t *testing.T) {
 }
 
 // Refusals do not use up the reserve. Wrong TOTP codes are the exception, or they could be guessed without limit.
-func TestAnAlmostFullDiskLogsNoRefusalExceptWrongCodes(t *testing.T) {
+func TestAlmostFullDiskLogsNoRefusalsExceptWrongTOTPCodes(t *testing.T) {
 	l := newSingleNode(t)
 	d := l.deployment
 	l.revise(func(doc *policy.Document) {

@@ -81,9 +81,9 @@ func leaveFollowerBehind(r *clustertest.Cluster) (away statement.BrokerName) {
 	return away
 }
 
-// TestCatchUpTakesEventsFromAnyBroker has the leader cut its raft log while a follower is away: the snapshot that it
-// is sent holds no history. It may get the events from anybody, and believes nobody.
-func TestCatchUpTakesEventsFromAnyBroker(t *testing.T) {
+// TestLaggingBrokerCanFetchMissingEventsFromAnyOtherBroker has the leader cut its raft log while a follower is away:
+// the snapshot that it is sent holds no history. It may get the events from anybody, and believes nobody.
+func TestLaggingBrokerCanFetchMissingEventsFromAnyOtherBroker(t *testing.T) {
 	for name, c := range map[string]struct{ lies bool }{
 		"from any broker":                {},
 		"though another one alters them": {lies: true},

@@ -12,9 +12,9 @@ import (
 	"pim-ssh/cluster/clustertest"
 )
 
-// TestALeaderAheadOfMostClocksIsRefused sets the leader's clock ahead, by a minute and by an hour: what it stamps is
-// never committed, another one leads, and time goes on as before.
-func TestALeaderAheadOfMostClocksIsRefused(t *testing.T) {
+// TestCommandsFromLeaderWithClockAheadAreNotCommitted sets the leader's clock ahead, by a minute and by an hour: what
+// it stamps is never committed, another one leads, and time goes on as before.
+func TestCommandsFromLeaderWithClockAheadAreNotCommitted(t *testing.T) {
 	statements := func(r *clustertest.Cluster, leader statement.BrokerName) error { return r.Propose(leader) }
 	ticks := func(r *clustertest.Cluster, leader statement.BrokerName) error {
 		_, err := r.Node(leader).Propose(r.Deployment.T.Context(), fsm.TickAt(0, nil))
@@ -53,8 +53,9 @@ func TestALeaderAheadOfMostClocksIsRefused(t *testing.T) {
 	}
 }
 
-// TestABrokerWhoseClockIsBehindFollows sets a follower's clock behind: it says so, and follows all the same.
-func TestABrokerWhoseClockIsBehindFollows(t *testing.T) {
+// TestFollowerWithSlowClockWarnsButKeepsReplicating sets a follower's clock behind: it says so, and follows all the
+// same.
+func TestFollowerWithSlowClockWarnsButKeepsReplicating(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		behind := r.Followers()[0]
@@ -73,9 +74,9 @@ func TestABrokerWhoseClockIsBehindFollows(t *testing.T) {
 	})
 }
 
-// TestMajorityOfClocksDecides sets two clocks of three ahead: that is the time. Once they are set back nobody stamps
-// until it has come.
-func TestMajorityOfClocksDecides(t *testing.T) {
+// TestClusterTimeFollowsMajorityOfClocks sets two clocks of three ahead: that is the time. Once they are set back
+// nobody stamps until it has come.
+func TestClusterTimeFollowsMajorityOfClocks(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		others := r.Followers()

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-func TestEveryBrokerShowsWhatWasAcknowledged(t *testing.T) {
+func TestAcknowledgedWritesAreVisibleOnEveryBroker(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		for n := range uint64(30) {
@@ -40,8 +40,8 @@ func TestFollowerRefusesToPropose(t *testing.T) {
 	})
 }
 
-// TestAPartitionedBrokerShowsNothing cuts off the leader, and then a follower, from the other two.
-func TestAPartitionedBrokerShowsNothing(t *testing.T) {
+// TestPartitionedBrokerRefusesReadsAndWrites cuts off the leader, and then a follower, from the other two.
+func TestPartitionedBrokerRefusesReadsAndWrites(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		for _, who := range []func() statement.BrokerName{r.Leader, func() statement.BrokerName {
 			return r.Followers()[0]
@@ -73,7 +73,7 @@ func TestAPartitionedBrokerShowsNothing(t *testing.T) {
 	})
 }
 
-func TestALeaderThatHandsOverIsFollowed(t *testing.T) {
+func TestLeadershipTransferElectsWorkingNewLeader(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		old := r.Leader()
 		if err := r.Node(old).HandOver(); err != nil {
@@ -99,8 +99,8 @@ func TestALeaderHandsOverToABrokerThatAnswers(t *testing.T) {
 	}
 }
 
-// TestABrokerThatPolicyDropsHasNoVote drops the leader itself, the hardest case, and then nobody misses it.
-func TestABrokerThatPolicyDropsHasNoVote(t *testing.T) {
+// TestBrokerRemovedFromPolicyLosesItsVote drops the leader itself, the hardest case, and then nobody misses it.
+func TestBrokerRemovedFromPolicyLosesItsVote(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		gone := r.Leader()
 		current := r.Deployment.Chain.Current()

@@ -44,7 +44,7 @@ func TestFollowersStoreACommandDuringTheLeadersWrite(t *testing.T) {
 	}
 }
 
-func TestAnsweredEventsSurviveACrashBeforeAnyBrokerStoredThem(t *testing.T) {
+func TestAcknowledgedEventsSurviveACrashBeforeTheyReachTheEventStore(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		r.Pass(deliveryTime)

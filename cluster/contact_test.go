@@ -10,7 +10,7 @@ import (
 )
 
 // b2 is added while it asks the others why it is no member. b3 has not been added yet, and refuses it.
-func TestARefusalBetweenTwoNewBrokersEndsWhenBothAreAdded(t *testing.T) {
+func TestNewBrokerStopsReportingAPeersRefusalOnceBothAreMembers(t *testing.T) {
 	clustertest.WithCluster(t, 1, clustertest.Setup{Spares: 1}, func(t *testing.T, r *clustertest.Cluster) {
 		r.File(r.Leader())
 		r.ListInPolicy("b2")

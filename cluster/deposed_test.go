@@ -10,9 +10,9 @@ import (
 	"pim-ssh/cluster/clustertest"
 )
 
-// TestDeposedLeaderGoesOnAfterASnapshot is hashicorp/raft#697. A leader that is cut off stores entries that nobody
-// commits. The others go on and cut their logs, so it gets a snapshot. Then it is needed for the majority.
-func TestDeposedLeaderGoesOnAfterASnapshot(t *testing.T) {
+// TestDeposedLeaderRejoinsAfterInstallingSnapshot is hashicorp/raft#697. A leader that is cut off stores entries that
+// nobody commits. The others go on and cut their logs, so it gets a snapshot. Then it is needed for the majority.
+func TestDeposedLeaderRejoinsAfterInstallingSnapshot(t *testing.T) {
 	const uncommitted = 20
 	for name, c := range map[string]struct {
 		snapshot uint64 // how many entries after the last common one it ends

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// TestChangedDiskIsRefused takes parts away, cuts, swaps and alters them.
-func TestChangedDiskIsRefused(t *testing.T) {
+// TestDamagedOrSwappedDataFilesAreRefused takes parts away, cuts, swaps and alters them.
+func TestDamagedOrSwappedDataFilesAreRefused(t *testing.T) {
 	for name, harm := range map[string]func(*testing.T, *singleNode){
 		"raft.db vanished while events and snapshots remain": func(t *testing.T, l *singleNode) {
 			remove(t, l.file(storage.RaftFile))
@@ -83,7 +83,7 @@ func TestAnEmptyDirectoryIsNotBootstrapped(t *testing.T) {
 	}
 }
 
-func TestSecondOpenTimesOut(t *testing.T) {
+func TestOpeningLockedDataDirectoryTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newSingleNode(t)
 		start := time.Now()
@@ -96,7 +96,7 @@ func TestSecondOpenTimesOut(t *testing.T) {
 	})
 }
 
-func TestDiskFilesBelongToTheirOwnerAlone(t *testing.T) {
+func TestDataFilesHaveMode0600(t *testing.T) {
 	l := newSingleNode(t)
 	for _, name := range []string{"disk", storage.RaftFile, storage.EventsFile} {
 		info, err := os.Stat(l.file(name))

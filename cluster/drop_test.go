@@ -70,7 +70,7 @@ func checkSameLogs(t *testing.T, r *clustertest.Cluster, want *carryover.Snapsho
 	}
 }
 
-func TestBrokersGoOnFromACarryover(t *testing.T) {
+func TestBrokersContinueFromArchiveSnapshotAfterDeletingArchivedEvents(t *testing.T) {
 	var altered, silent atomic.Bool
 	setup := clustertest.Setup{Keep: 1, Peers: func(honest transport.Peers) transport.Peers { return corruptingPeers{honest, &altered, &silent} }}
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
@@ -134,7 +134,7 @@ func TestBrokersGoOnFromACarryover(t *testing.T) {
 }
 
 // The state keeps 16 statements.
-func TestACarryoverOutlastsItsStatementInTheState(t *testing.T) {
+func TestArchiveSnapshotStaysUsableAfterManyLaterArchiveMessages(t *testing.T) {
 	clustertest.WithCluster(t, 1, clustertest.Setup{Keep: 1}, func(t *testing.T, r *clustertest.Cluster) {
 		r.ListInPolicy("b2")
 		c := r.ClosePeriod()
@@ -152,7 +152,7 @@ func TestACarryoverOutlastsItsStatementInTheState(t *testing.T) {
 
 // A broker stores a carryover, but gets the rest from raft's log and not from the snapshot. Its own newest snapshot is
 // then older than its carryover, and nobody could start from the two.
-func TestALeaderThatNeverInstalledTheSnapshotAdmitsNewBrokers(t *testing.T) {
+func TestBrokerCanJoinEvenIfLeadersRaftSnapshotIsOlderThanTheArchive(t *testing.T) {
 	var altered, silent atomic.Bool
 	setup := clustertest.Setup{Keep: 1, Peers: func(honest transport.Peers) transport.Peers { return corruptingPeers{honest, &altered, &silent} }}
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {

@@ -38,7 +38,7 @@ func (c claimingPeers) ArchiveSnapshot(context.Context, statement.BrokerName) ([
 	return claim.carryover.Bytes(), claim.proof, nil
 }
 
-func TestAFullBrokerChecksTheLeadersArchive(t *testing.T) {
+func TestBrokerWithFullDiskVerifiesLeadersArchiveBeforeDeletingEvents(t *testing.T) {
 	const keep = 150
 	var claim atomic.Pointer[claimedArchive]
 	setup := clustertest.Setup{Keep: keep, Peers: func(honest transport.Peers) transport.Peers { return claimingPeers{honest, &claim} }}

@@ -10,7 +10,7 @@ import (
 )
 
 // An operator's statement that was refused as too early is still signed, and a peer may offer its carryover.
-func TestOnlyAFullStateMayHaveForgottenAStatement(t *testing.T) {
+func TestUnknownArchiveMessageIsAcceptedOnlyIfBrokerMayHaveForgottenIt(t *testing.T) {
 	d := brokertest.New(t, nil)
 	hash := statement.HashOf([]byte("another"))
 	filed := statement.Archive{Head: d.Head(statement.KindArchive, "dave"), Size: 256, Root: hash, Until: 1, Carryover: hash}

@@ -74,9 +74,9 @@ func withAndWithoutFastHeartbeats(t *testing.T, shape clustertest.Setup, words [
 	})
 }
 
-// TestSlowWriteOfATermDoesNotUndoALaterOne holds the write of the term that one heartbeat brings, until a heartbeat of
-// the next term has arrived.
-func TestSlowWriteOfATermDoesNotUndoALaterOne(t *testing.T) {
+// TestRaftTermNeverGoesBackEvenIfSavingAnEarlierTermIsSlow holds the write of the term that one heartbeat brings, until
+// a heartbeat of the next term has arrived.
+func TestRaftTermNeverGoesBackEvenIfSavingAnEarlierTermIsSlow(t *testing.T) {
 	words := []string{"went back on disk", "went back in memory"}
 	withAndWithoutFastHeartbeats(t, clustertest.Setup{}, words, func(t *testing.T, r *clustertest.Cluster) {
 		first := r.Leader()
@@ -96,9 +96,9 @@ func TestSlowWriteOfATermDoesNotUndoALaterOne(t *testing.T) {
 	})
 }
 
-// TestElectedBrokerDoesNotLeadInTheNextLeadersTerm is hashicorp/raft#695. A broker is held between its election and
-// its first entry until the others have elected another one, whose heartbeats reach it.
-func TestElectedBrokerDoesNotLeadInTheNextLeadersTerm(t *testing.T) {
+// TestDelayedElectionWinnerDoesNotLeadInItsSuccessorsRaftTerm is hashicorp/raft#695. A broker is held between its
+// election and its first entry until the others have elected another one, whose heartbeats reach it.
+func TestDelayedElectionWinnerDoesNotLeadInItsSuccessorsRaftTerm(t *testing.T) {
 	// Raft reports each change of leadership here, and waits while the channel is full.
 	changes := map[statement.BrokerName]chan bool{}
 	shape := clustertest.Setup{Tune: func(name statement.BrokerName, config *raft.Config) {

@@ -200,8 +200,8 @@ func (m measurements) String() string {
 		m.restart.Round(time.Millisecond), m.snapshot.Round(time.Microsecond*100), m.state, m.disk>>20)
 }
 
-// TestHistoryDoesNotGrowASnapshot has the same live state after a thousand and after ten thousand events.
-func TestHistoryDoesNotGrowASnapshot(t *testing.T) {
+// TestSnapshotSizeDoesNotGrowWithAuditLog has the same live state after a thousand and after ten thousand events.
+func TestSnapshotSizeDoesNotGrowWithAuditLog(t *testing.T) {
 	all := measure(t, 1, newAgedBroker(t, 1_000), newAgedBroker(t, 10_000))
 	if all[1].state > all[0].state+1024 {
 		t.Errorf("a snapshot grows with what ever happened: %s, and then %s", all[0], all[1])

@@ -58,9 +58,9 @@ func TestOutdatedSnapshotIsRefused(t *testing.T) {
 	})
 }
 
-// TestSnapshotThatStopsHalfwayIsGivenUp has a sender fall silent, as one does that loses its power. Raft's main loop
+// TestStalledSnapshotTransferIsAborted has a sender fall silent, as one does that loses its power. Raft's main loop
 // reads the snapshot, and would wait for the rest for as long as the connection stays open.
-func TestSnapshotThatStopsHalfwayIsGivenUp(t *testing.T) {
+func TestStalledSnapshotTransferIsAborted(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		receiver := r.Followers()[0]

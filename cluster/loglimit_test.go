@@ -18,7 +18,7 @@ func (d *deletions) DeleteRange(first, last uint64) error {
 	return d.LogStore.DeleteRange(first, last)
 }
 
-func TestOnlyTheStartOfTheLogIsDeletedInSteps(t *testing.T) {
+func TestRaftLogIsDeletedInBatchesOnlyWhenDeletingFromItsStart(t *testing.T) {
 	const step = deleteStep
 	for asked, want := range map[[2]uint64][][2]uint64{
 		{1, step}:       {{1, step}},

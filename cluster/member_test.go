@@ -23,8 +23,9 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestAFourthBrokerJoins waits to be added, follows, votes, and counts: two of four are no majority, three are.
-func TestAFourthBrokerJoins(t *testing.T) {
+// TestFourthBrokerVotesAndCountsTowardQuorumOnceAdded waits to be added, follows, votes, and counts: two of four are no
+// majority, three are.
+func TestFourthBrokerVotesAndCountsTowardQuorumOnceAdded(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		r.File(r.Leader())
 		r.ListInPolicy("b4")
@@ -63,9 +64,9 @@ func TestAFourthBrokerJoins(t *testing.T) {
 	})
 }
 
-// TestAWatchingBrokerServesAndNeverVotes reads and refuses to write like any follower, is missed by nobody, and gets
-// its vote when an operator says so.
-func TestAWatchingBrokerServesAndNeverVotes(t *testing.T) {
+// TestNonVotingBrokerServesReadsAndVotesOnlyWhenPromoted reads and refuses to write like any follower, is missed by
+// nobody, and gets its vote when an operator says so.
+func TestNonVotingBrokerServesReadsAndVotesOnlyWhenPromoted(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		r.ListInPolicy("b4")
 		disk := r.Join("b4")
@@ -130,9 +131,9 @@ func TestARemovedBrokerIsRefusedAndToldWhy(t *testing.T) {
 	})
 }
 
-// TestAVoteStaysWhileItIsNeeded removes a broker while another one is away: without it there would be no majority. It
-// goes once the other is back.
-func TestAVoteStaysWhileItIsNeeded(t *testing.T) {
+// TestBrokerRemovalWaitsWhileItsVoteIsNeededForQuorum removes a broker while another one is away: without it there
+// would be no majority. It goes once the other is back.
+func TestBrokerRemovalWaitsWhileItsVoteIsNeededForQuorum(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		others := r.Followers()
@@ -151,9 +152,9 @@ func TestAVoteStaysWhileItIsNeeded(t *testing.T) {
 	})
 }
 
-// TestAWipedBrokerComesBackUnderLoad loses a follower's disk while people file: the directory is bootstrapped again,
+// TestWipedBrokerRejoinsUnderLoad loses a follower's disk while people file: the directory is bootstrapped again,
 // joined before it was removed, and at last removed, joined and added.
-func TestAWipedBrokerComesBackUnderLoad(t *testing.T) {
+func TestWipedBrokerRejoinsUnderLoad(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		ctx, stop := context.WithCancel(t.Context())
 		var filing sync.WaitGroup
@@ -312,9 +313,9 @@ func TestBrokerOfAnotherDeploymentIsRefused(t *testing.T) {
 	})
 }
 
-// TestNonvoterCannotConfirmALeader leaves a leader alone with a broker that watches: from then on it shows nothing,
-// though raft would take the watcher's answer to a heartbeat for a vote until the lease ends.
-func TestNonvoterCannotConfirmALeader(t *testing.T) {
+// TestLeaderThatReachesOnlyANonVotingBrokerServesNoReads leaves a leader alone with a broker that watches: from then on
+// it shows nothing, though raft would take the watcher's answer to a heartbeat for a vote until the lease ends.
+func TestLeaderThatReachesOnlyANonVotingBrokerServesNoReads(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		r.ListInPolicy("b4")
 		disk := r.Join("b4")
@@ -337,8 +338,8 @@ func TestNonvoterCannotConfirmALeader(t *testing.T) {
 	})
 }
 
-// TestOneBrokerBecomesThree grows a cluster of one, and loses the first.
-func TestOneBrokerBecomesThree(t *testing.T) {
+// TestSingleBrokerClusterCanGrowToThree grows a cluster of one, and loses the first.
+func TestSingleBrokerClusterCanGrowToThree(t *testing.T) {
 	clustertest.WithCluster(t, 1, clustertest.Setup{Spares: 1}, func(t *testing.T, r *clustertest.Cluster) {
 		start := time.Now()
 		r.File("b1")
@@ -359,9 +360,9 @@ func TestOneBrokerBecomesThree(t *testing.T) {
 	})
 }
 
-// TestDiskThatWasNotAddedHasNoVote loses the disk of one of the two brokers that had acknowledged something. The third
-// has not heard of it, and asks the empty disk that came in its place for the vote it would need to lead.
-func TestDiskThatWasNotAddedHasNoVote(t *testing.T) {
+// TestReplacementDiskCannotVoteUntilAdded loses the disk of one of the two brokers that had acknowledged something. The
+// third has not heard of it, and asks the empty disk that came in its place for the vote it would need to lead.
+func TestReplacementDiskCannotVoteUntilAdded(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		late := r.Followers()[0]

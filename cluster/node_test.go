@@ -23,7 +23,7 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-func TestARestartFoldsTheSameState(t *testing.T) {
+func TestRestartReplaysToSameState(t *testing.T) {
 	l := newSingleNode(t)
 	for range 5 {
 		if _, err := l.propose(l.refusal()); broker.KindOf(err) != broker.Missing {
@@ -51,7 +51,7 @@ func TestARestartFoldsTheSameState(t *testing.T) {
 	}
 }
 
-func TestARestartFromASnapshotFoldsTheSameState(t *testing.T) {
+func TestRestartFromSnapshotReplaysToSameState(t *testing.T) {
 	l := newSingleNode(t)
 	for range 3 {
 		l.propose(l.refusal())
@@ -67,7 +67,7 @@ func TestARestartFromASnapshotFoldsTheSameState(t *testing.T) {
 	}
 }
 
-func TestRepeatedStatementGetsItsFirstAnswer(t *testing.T) {
+func TestDuplicateSubmissionReturnsOriginalResult(t *testing.T) {
 	l := newSingleNode(t)
 	p := l.refusal()
 	first, firstErr := l.propose(p)
@@ -119,7 +119,7 @@ func TestCommandTimesNeverGoBack(t *testing.T) {
 	}
 }
 
-func TestUnknownCommandsStopTheNode(t *testing.T) {
+func TestBrokerStopsAtARaftEntryThatItDoesNotUnderstand(t *testing.T) {
 	for name, data := range map[string][]byte{
 		"an unknown command version": []byte(`{"v":2}`),
 		"an unknown rules version": fmt.Appendf(nil, `{"v":1,"at":"2026-11-23T08:00:00Z","kind":"Tick","rules":%d}`,
@@ -163,7 +163,7 @@ func TestUnknownCommandsStopTheNode(t *testing.T) {
 	}
 }
 
-func TestEventsSignalsNewEvents(t *testing.T) {
+func TestEventsChannelSignalsWhenLogGrows(t *testing.T) {
 	l := newSingleNode(t)
 	events, grown, err := l.node.Events(1, 10)
 	if err != nil || len(events) != 0 {
@@ -189,9 +189,9 @@ func TestBootstrapRefusesAUsedDirectory(t *testing.T) {
 	}
 }
 
-// TestANodeWithoutQuorumAnswersNothing adds a voter that does not exist: reads and writes must stop, though the node
-// believed for a moment that it led.
-func TestANodeWithoutQuorumAnswersNothing(t *testing.T) {
+// TestNodeWithoutQuorumRefusesReadsAndWrites adds a voter that does not exist: reads and writes must stop, though the
+// node believed for a moment that it led.
+func TestNodeWithoutQuorumRefusesReadsAndWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newSingleNode(t)
 		l.node.raft.AddVoter("b2", "b2", 0, time.Second)
@@ -217,9 +217,9 @@ func TestANodeWithoutQuorumAnswersNothing(t *testing.T) {
 	})
 }
 
-// TestConcurrentReadsShareOneQuestion has a thousand readers at once ask less often than they are, and nobody be
+// TestConcurrentReadsShareLeadershipCheck has a thousand readers at once ask less often than they are, and nobody be
 // answered by a question that was asked before they came.
-func TestConcurrentReadsShareOneQuestion(t *testing.T) {
+func TestConcurrentReadsShareLeadershipCheck(t *testing.T) {
 	var asked, at atomic.Uint64
 	r := sharedQuestions{ask: func(context.Context) (uint64, error) {
 		asked.Add(1)
@@ -242,8 +242,8 @@ func TestConcurrentReadsShareOneQuestion(t *testing.T) {
 	}
 }
 
-// TestBootstrapRefusesInvalidChains tries chains that would only fail later.
-func TestBootstrapRefusesInvalidChains(t *testing.T) {
+// TestBootstrapRefusesInvalidSignedPolicyFile tries chains that would only fail later.
+func TestBootstrapRefusesInvalidSignedPolicyFile(t *testing.T) {
 	world := brokertest.New(t, nil)
 	config := Config{Name: "b1", Dir: t.TempDir(), Now: brokertest.Now, Log: t.Output()}
 	stranger := config
@@ -264,8 +264,9 @@ func TestBootstrapRefusesInvalidChains(t *testing.T) {
 	}
 }
 
-// TestRaftUsesNoPipeline: raft's loses the reader of its answers when a follower says no (see AppendEntriesPipeline).
-func TestRaftUsesNoPipeline(t *testing.T) {
+// TestTransportDoesNotSupportRaftPipelining: raft's loses the reader of its answers when a follower says no (see
+// AppendEntriesPipeline).
+func TestTransportDoesNotSupportRaftPipelining(t *testing.T) {
 	var wire raft.Transport = &transport.Transport{NetworkTransport: nil}
 	if _, err := wire.AppendEntriesPipeline("b2", "b2"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
 		t.Errorf("got %v", err)

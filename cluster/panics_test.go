@@ -112,7 +112,7 @@ func TestALogThatBeginsAfterTheSnapshotIsRefused(t *testing.T) {
 	}
 }
 
-func TestRaftsPanicOverAMalformedConfigurationIsRecognised(t *testing.T) {
+func TestRaftPanicOverMalformedConfigurationIsBlamedOnTheLogEntry(t *testing.T) {
 	defer func() {
 		if cause := recover(); !isAboutAnEntry(cause) {
 			t.Errorf("got the panic %v", cause)

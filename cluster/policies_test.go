@@ -12,9 +12,9 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// TestStartReadsEveryStoredPolicy adopts a second policy, and reads what the disk of the stopped broker says: as it
-// was kept, with what was kept lost, altered, or older than the events.
-func TestStartReadsEveryStoredPolicy(t *testing.T) {
+// TestStartupLoadsLatestPolicyEvenIfCacheIsStaleOrDamaged adopts a second policy, and reads what the disk of the
+// stopped broker says: as it was kept, with what was kept lost, altered, or older than the events.
+func TestStartupLoadsLatestPolicyEvenIfCacheIsStaleOrDamaged(t *testing.T) {
 	for name, harm := range map[string]func(*knownPolicies, []byte) error{
 		"as it was kept":   func(*knownPolicies, []byte) error { return nil },
 		"nothing was kept": func(p *knownPolicies, _ []byte) error { return p.store.Set(policiesKey, []byte("{}")) },
@@ -117,7 +117,7 @@ func newDelayedDeployment(t *testing.T) (*brokertest.Deployment, statement.Proof
 
 func addAuditor(doc *policy.Document) { doc.Auditors = append(doc.Auditors, "mallory") }
 
-func TestBrokerCatchesUpFromAPeerPastAStopAndADelayedRevision(t *testing.T) {
+func TestBrokerLearnsPolicyFromAPeerDespiteACancelledOrDelayedRevision(t *testing.T) {
 	world, stopped := newDelayedDeployment(t)
 	p := &knownPolicies{chain: world.Chain}
 	world.AdoptPolicy(world.SignPolicy(world.Chain.Stop(stopped.Hash()), "dave"))
@@ -132,7 +132,7 @@ func TestBrokerCatchesUpFromAPeerPastAStopAndADelayedRevision(t *testing.T) {
 	}
 }
 
-func TestBrokerForgetsAPeersRevisionThatTheLogHasStopped(t *testing.T) {
+func TestBrokerDiscardsARevisionFromAPeerOnceAStewardHasCancelledIt(t *testing.T) {
 	world, waiting := newDelayedDeployment(t)
 	store, err := storage.OpenRaft(t.TempDir(), nil)
 	if err != nil {

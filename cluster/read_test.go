@@ -17,7 +17,7 @@ import (
 
 // The followers' answers are held back until the read has begun, and nothing reaches the followers any more. The clock
 // is virtual, and all this happens within the leader's lease.
-func TestAnswersToEarlierHeartbeatsConfirmNoLeader(t *testing.T) {
+func TestStaleHeartbeatRepliesDoNotConfirmLeadership(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		r.File(leader)
@@ -46,7 +46,7 @@ func isolate(r *clustertest.Cluster, name statement.BrokerName, cut bool) {
 	}
 }
 
-func TestAnIsolatedBrokerShowsHostsNothing(t *testing.T) {
+func TestIsolatedBrokerRefusesReadsForHosts(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		r.File(leader)
@@ -67,7 +67,7 @@ func TestAnIsolatedBrokerShowsHostsNothing(t *testing.T) {
 	})
 }
 
-func TestRaftDoesNotWaitBehindAllHosts(t *testing.T) {
+func TestHostReadsDoNotStarveRaftGoroutines(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		const hosts = 5000

@@ -72,8 +72,8 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 	}
 }
 
-// TestAFullDiskIsNoFailure has a write fail for lack of room: the node goes on.
-func TestAFullDiskIsNoFailure(t *testing.T) {
+// TestFullDiskDoesNotStopNode has a write fail for lack of room: the node goes on.
+func TestFullDiskDoesNotStopNode(t *testing.T) {
 	l := newSingleNode(t)
 	l.close()
 	full := false

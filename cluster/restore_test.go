@@ -93,8 +93,8 @@ func TestFailedRestoreLeavesTheDirectoryEmpty(t *testing.T) {
 	}
 }
 
-// TestInterruptedRestoreDoesNotOpen stops it before each of its last steps, as a crash would.
-func TestInterruptedRestoreDoesNotOpen(t *testing.T) {
+// TestNodeRefusesToStartFromInterruptedRestore stops it before each of its last steps, as a crash would.
+func TestNodeRefusesToStartFromInterruptedRestore(t *testing.T) {
 	l := newSingleNode(t)
 	l.propose(l.refusal())
 	leaves, _, err := l.node.Events(0, 100)

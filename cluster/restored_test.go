@@ -56,8 +56,9 @@ func logFutureTimestamp(r *clustertest.Cluster) {
 	}
 }
 
-// TestRestoredBrokersBeginAnEpoch kills all three, throws their disks away, and goes on from a copy; twice.
-func TestRestoredBrokersBeginAnEpoch(t *testing.T) {
+// TestBrokersRestoredFromABackupContinueWithTheStateInThatBackup kills all three, throws their disks away, and goes on
+// from a copy; twice.
+func TestBrokersRestoredFromABackupContinueWithTheStateInThatBackup(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		for round := uint64(1); round <= 2; round++ {
 			for range 20 {
@@ -98,8 +99,9 @@ func TestRestoredBrokersBeginAnEpoch(t *testing.T) {
 	})
 }
 
-// TestBrokerOfAnOlderEpochIsRefused: b3 was away while the others were restored, and comes back with its disk.
-func TestBrokerOfAnOlderEpochIsRefused(t *testing.T) {
+// TestBrokerThatMissedARestoreIsRefusedByTheOthers: b3 was away while the others were restored, and comes back with its
+// disk.
+func TestBrokerThatMissedARestoreIsRefusedByTheOthers(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		r.File(r.Leader())
 		backup := r.Events(r.Leader())
@@ -138,8 +140,8 @@ func TestBrokerOfAnOlderEpochIsRefused(t *testing.T) {
 	})
 }
 
-// TestNothingIsAnsweredBeforeTheEpochBegins: one restored broker of three shows and takes nothing.
-func TestNothingIsAnsweredBeforeTheEpochBegins(t *testing.T) {
+// TestRestoredBrokerAnswersNothingUntilAMajorityIsRestored: one restored broker of three shows and takes nothing.
+func TestRestoredBrokerAnswersNothingUntilAMajorityIsRestored(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		r.File(r.Leader())
 		backup := r.Events(r.Leader())
@@ -161,8 +163,9 @@ func TestNothingIsAnsweredBeforeTheEpochBegins(t *testing.T) {
 	})
 }
 
-// TestRestoreSetsTheLogsTimeBack: the leader stamped a year ahead, all refuse everything, and dave begins again.
-func TestRestoreSetsTheLogsTimeBack(t *testing.T) {
+// TestRestoreResetsAuditLogTimeAfterWrongClock: the leader stamped a year ahead, all refuse everything, and dave begins
+// again.
+func TestRestoreResetsAuditLogTimeAfterWrongClock(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		year := statement.Seconds(365 * 24 * 3600)
 		r.SetClock(year, r.Members()...) // all three believe one wrong clock
@@ -186,8 +189,9 @@ func TestRestoreSetsTheLogsTimeBack(t *testing.T) {
 	})
 }
 
-// TestRestoreFromOneSurvivingDisk: two of three are gone for ever. The third's disk goes on as a cluster of its own.
-func TestRestoreFromOneSurvivingDisk(t *testing.T) {
+// TestClusterCanBeRestoredFromOneSurvivingDisk: two of three are gone for ever. The third's disk goes on as a cluster
+// of its own.
+func TestClusterCanBeRestoredFromOneSurvivingDisk(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		for range 5 {
 			r.File(r.Leader())

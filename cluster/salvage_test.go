@@ -33,8 +33,9 @@ func (l *singleNode) salvage() (*storage.Salvaged, [][]byte) {
 	return s, leaves
 }
 
-// TestSalvageReadsEveryEvent, before its first snapshot and after one, and stays as it was to the byte.
-func TestSalvageReadsEveryEvent(t *testing.T) {
+// TestRecoveryFromABrokersDiskReadsEveryEventWithoutChangingIt, before its first snapshot and after one, and stays as
+// it was to the byte.
+func TestRecoveryFromABrokersDiskReadsEveryEventWithoutChangingIt(t *testing.T) {
 	l := newSingleNode(t)
 	for _, when := range []string{"before a snapshot", "after a snapshot"} {
 		for range 5 {
@@ -63,8 +64,9 @@ func TestSalvageReadsEveryEvent(t *testing.T) {
 	}
 }
 
-// TestSalvageReadsRaftsLog: the leader had it from a majority and said so, and is gone before this broker heard.
-func TestSalvageReadsRaftsLog(t *testing.T) {
+// TestRecoveryFromABrokersDiskIncludesEventsThatAreOnlyInRaftLog: the leader had it from a majority and said so, and is
+// gone before this broker heard.
+func TestRecoveryFromABrokersDiskIncludesEventsThatAreOnlyInRaftLog(t *testing.T) {
 	l := newSingleNode(t)
 	l.propose(l.refusal())
 	_, index := l.digest()
@@ -107,8 +109,9 @@ func TestSalvageReadsRaftsLog(t *testing.T) {
 	}
 }
 
-// TestSalvageWithoutRaftsLog: what was committed here is salvaged all the same, and the doubt is said.
-func TestSalvageWithoutRaftsLog(t *testing.T) {
+// TestRecoveryFromABrokersDiskWarnsIfTheRaftLogIsMissing: what was committed here is salvaged all the same, and the
+// doubt is said.
+func TestRecoveryFromABrokersDiskWarnsIfTheRaftLogIsMissing(t *testing.T) {
 	l := newSingleNode(t)
 	asked := l.refusal()
 	l.propose(asked)
@@ -132,7 +135,7 @@ func TestSalvageWithoutRaftsLog(t *testing.T) {
 	}
 }
 
-func TestSalvageRefusesABusyOrDamagedDisk(t *testing.T) {
+func TestRecoveryFromABrokersDiskFailsIfItIsInUseOrDamaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newSingleNode(t)
 		if _, err := storage.Salvage(l.dir); err == nil || !strings.Contains(err.Error(), "locked by another process") {

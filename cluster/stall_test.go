@@ -83,7 +83,7 @@ func TestLeaderWhoseFollowersStoreNothingResigns(t *testing.T) {
 
 // Raft refuses entries during a transfer. If the transfer fails and nobody tries again, nothing is committed, and
 // nothing is wrong.
-func TestIdleLeaderStays(t *testing.T) {
+func TestIdleLeaderDoesNotResignAfterFailedTransfer(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		away := r.Followers()[0]
@@ -130,7 +130,7 @@ func transferTwiceAndReturn(t *testing.T, r *clustertest.Cluster,
 	return old, others
 }
 
-func TestFailedHandOversDoNotBlockALaterLeadership(t *testing.T) {
+func TestBrokerCanLeadAgainAfterFailedLeadershipTransfers(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
 		old, _ := transferTwiceAndReturn(t, r, (*cluster.Node).TransferTo)
 		if err := r.Node(old).Raft().Barrier(0).Error(); err != nil {
@@ -142,7 +142,7 @@ func TestFailedHandOversDoNotBlockALaterLeadership(t *testing.T) {
 }
 
 // The same steps with raft asked directly: it refuses every entry, so the leader resigns.
-func TestLeaderThatRaftKeepsInTransferResigns(t *testing.T) {
+func TestLeaderStuckInLeadershipTransferResigns(t *testing.T) {
 	defer func() { // raft's goroutine stays blocked, and synctest reports that by a panic
 		if p := recover(); !strings.Contains(fmt.Sprint(p), "blocked goroutines remain") {
 			t.Errorf("got %v, want a goroutine of raft's that is blocked for ever", p)
@@ -164,7 +164,7 @@ func TestLeaderThatRaftKeepsInTransferResigns(t *testing.T) {
 }
 
 // A leader that cannot hand over, for instance because of its clock, must not go on leading for ever.
-func TestSecondHandOverOfATermResigns(t *testing.T) {
+func TestLeaderResignsOnSecondTransferAttemptInOneTerm(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
 		old := r.Leader()
 		others := r.Followers()

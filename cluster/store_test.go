@@ -11,7 +11,7 @@ import (
 )
 
 // While events.db hangs, metrics are served, and nothing that is not stored is published.
-func TestSampleDoesNotWaitForTheDisk(t *testing.T) {
+func TestMetricsSamplingDoesNotBlockOnHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newSingleNode(t)
 		hang := make(chan struct{})

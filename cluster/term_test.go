@@ -10,9 +10,9 @@ import (
 	"pim-ssh/cluster/clustertest"
 )
 
-// TestANewTermBehindAFailedWriteIsNoPanic has a message of a later term wait while a write of raft's log fails. The
+// TestNewTermAfterFailedWriteDoesNotPanic has a message of a later term wait while a write of raft's log fails. The
 // broker then writes nothing more, and raft panics if it is told that its term was not stored.
-func TestANewTermBehindAFailedWriteIsNoPanic(t *testing.T) {
+func TestNewTermAfterFailedWriteDoesNotPanic(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.Leader()
 		name := c.Followers()[0]

@@ -14,7 +14,7 @@ var copiesTheLog = []string{"cmd/pim-ssh/commands/cluster/backup.go", "cmd/pim-s
 // A command that read a broker's tiles, bundles, checkpoints, index or recordings by itself would believe that broker.
 // So would one that read the reports about a grant, or who has confirmed its end. broker/client verifies an approver's
 // view of earlier grants itself, because that is part of its released API.
-func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
+func TestCLIReadsAuditLogOnlyThroughVerifyingReader(t *testing.T) {
 	packages := []string{"pim-ssh/broker/auditlog/tiles", "pim-ssh/broker/auditlog/verifylog", "golang.org/x/mod/sumdb/..."}
 	methods := []string{"Record", "RecordOnce", "EventsFor", "Carryover", "Pieces", "Source"}            // of api.Client, auditquery and reader.Log
 	aboutAGrant := []string{"Activity", "ActivityWithoutEnds", "Earlier", "EarlyEnd", "UnconfirmedEnds"} // of api.Client and client.Client

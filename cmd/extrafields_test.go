@@ -14,7 +14,7 @@ var decidesAccess = []string{"broker/rules/fsm", "broker/rules/event", "broker/p
 
 // Programs ignore the members of a statement.Extra that they do not know. If one affected a decision, two releases
 // would decide differently under the same rules.
-func TestNothingThatDecidesAccessReadsExtraFields(t *testing.T) {
+func TestAccessDecisionsNeverReadFieldsThatOlderReleasesIgnore(t *testing.T) {
 	all, fset := sources(t)
 	for _, s := range all {
 		if s.test || (s.pkg != "broker" && !slices.ContainsFunc(decidesAccess, func(dir string) bool {

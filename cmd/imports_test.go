@@ -121,7 +121,7 @@ var prohibitions = []prohibition{{
 	why: "only tests may import test support packages, some of which can forge messages",
 }}
 
-func TestImportsBreakNoProhibition(t *testing.T) {
+func TestPackagesHaveNoForbiddenImports(t *testing.T) {
 	all := listPackages(t)
 	for _, rule := range prohibitions {
 		applied := false

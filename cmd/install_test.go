@@ -72,7 +72,7 @@ func checkInstall(t *testing.T, source string) {
 	}
 }
 
-func TestAnArchiveKnowsItsCommit(t *testing.T) {
+func TestGitArchiveEmbedsCommitHashAndTime(t *testing.T) {
 	runIn(t, "..", "sh", "-exc", `git() { command git -c safe.directory='*' "$@"; }
 		unset COMMIT SOURCE_DATE_EPOCH
 		want=$(git log -1 --abbrev=12 --format='%h %ct')

@@ -75,7 +75,7 @@ var dependencies = map[string]string{
 }
 
 // cluster.Seams lets tests inject faults into a broker, so no shipped program may use it.
-func TestNoProgramReachesThroughSeams(t *testing.T) {
+func TestShippedProgramsDoNotUseFaultInjectionHooks(t *testing.T) {
 	all, fset := sources(t)
 	for _, s := range all {
 		if s.test || s.pkg == "cluster" || slices.Contains(testSupport, s.pkg) {
@@ -91,7 +91,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 }
 
 // An import rule keeps the packages of commands apart. That works only if no shared package defines a command.
-func TestTheCLIDefinesCommandsOnlyUnderCommands(t *testing.T) {
+func TestCLISubcommandsAreDefinedOnlyInCommandsDirectory(t *testing.T) {
 	all, fset := sources(t)
 	for _, s := range all {
 		if s.test || !matches([]string{"cmd/pim-ssh/..."}, s.pkg) || matches([]string{"cmd/pim-ssh/commands/..."}, s.pkg) {
@@ -177,7 +177,7 @@ func imports(f *ast.File) []string {
 	return out
 }
 
-func TestTopLevelIsFixed(t *testing.T) {
+func TestRepositoryRootHasNoUnexpectedEntries(t *testing.T) {
 	entries, err := os.ReadDir("..")
 	if err != nil {
 		t.Fatal(err)
@@ -190,7 +190,7 @@ func TestTopLevelIsFixed(t *testing.T) {
 	}
 }
 
-func TestRulesArePure(t *testing.T) {
+func TestPackagesThatDecideAccessUseNoClockOrNondeterministicImports(t *testing.T) {
 	all, fset := sources(t)
 	for _, s := range all {
 		if s.test || !slices.Contains(pure, s.pkg) {
@@ -215,7 +215,7 @@ func TestRulesArePure(t *testing.T) {
 	}
 }
 
-func TestEveryPackageSaysWhatItIs(t *testing.T) {
+func TestEveryPackageHasDocCommentAndSpecificName(t *testing.T) {
 	all, _ := sources(t)
 	doc := map[string]string{}
 	for _, s := range all {
@@ -268,7 +268,7 @@ func TestEveryDependencyHasAReason(t *testing.T) {
 	}
 }
 
-func TestNothingIsSkippedOrLeftUndone(t *testing.T) {
+func TestSourceHasNoTODOsNolintOrSkippedTests(t *testing.T) {
 	all, fset := sources(t)
 	for _, s := range all {
 		if s.path == "cmd/layout_test.go" {

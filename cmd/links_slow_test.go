@@ -14,7 +14,7 @@ import (
 	"pim-ssh/packaging/test/testcache"
 )
 
-func TestLinksInThePackages(t *testing.T) {
+func TestDocLinksResolveInDebAndRPMPackages(t *testing.T) {
 	top := packagingTree(t)
 	for _, format := range []string{"deb", "rpm"} {
 		t.Run(format, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestLinksInThePackages(t *testing.T) {
 	}
 }
 
-func TestLinksInTheArchives(t *testing.T) {
+func TestDocLinksResolveInReleaseArchives(t *testing.T) {
 	top := packagingTree(t)
 	// archives.sh calls its build command with "-o FOLDER PACKAGE".
 	runIn(t, top, "packaging/archives.sh", "sh", "-c", `cp programs/pim-ssh "$2"`, "build")

@@ -18,7 +18,7 @@ import (
 	"github.com/yuin/goldmark/v2/parser"
 )
 
-func TestLinksInTheRepository(t *testing.T) {
+func TestDocLinksResolveInRepository(t *testing.T) {
 	checkLinks(t, "..", "README.md", "SECURITY.md", "CHANGELOG.md", "packaging")
 }
 

@@ -91,7 +91,7 @@ func TestDownloadsCanBeCheckedAsTheManualSays(t *testing.T) {
 	}
 }
 
-func TestSysrootFallsBackToTheNextMirror(t *testing.T) {
+func TestSysrootDownloadFallsBackToNextMirror(t *testing.T) {
 	f := newReleaseFolder(t)
 	f.run(t, `mkdir -p libc/DEBIAN archive altered
 		chmod 755 libc/DEBIAN

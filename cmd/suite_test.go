@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestSuiteFailsUnlessAllTestsPass(t *testing.T) {
+func TestCISuiteScriptFailsUnlessAllTestsPass(t *testing.T) {
 	if _, err := os.ReadFile("../.ci/suite"); err != nil { // go test runs this test again when the script changes
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestSuiteFailsUnlessAllTestsPass(t *testing.T) {
 	}
 }
 
-func TestSuiteFailsIfOneCallSelectsNoTest(t *testing.T) {
+func TestCISuiteScriptFailsIfAnyRunSelectsNoTest(t *testing.T) {
 	suite := exec.Command(".ci/suite", "-run Passes ./cmd/testdata/outcomes", "-only slow -tags slow ./cmd/testdata/outcomes")
 	suite.Dir = ".."
 	if out, err := suite.CombinedOutput(); err == nil || !strings.Contains(string(out), "no test passed in: -only slow") {
@@ -39,7 +39,7 @@ func TestSuiteFailsIfOneCallSelectsNoTest(t *testing.T) {
 	}
 }
 
-func TestSuiteNamesAStuckTest(t *testing.T) {
+func TestCISuiteScriptReportsWhichTestHangs(t *testing.T) {
 	suite := exec.Command("../.ci/suite", "-run Passes|Hangs ./testdata/outcomes")
 	suite.Env = append(os.Environ(), "STUCK_AFTER=10s")
 	out, err := suite.CombinedOutput()

@@ -29,7 +29,7 @@ func TestEveryTestBelongsToAMakeTarget(t *testing.T) {
 		}
 		needs := buildConstraint(t, s)
 		isRun := slices.ContainsFunc(calls, func(call []string) bool { return callRuns(call, s.pkg, needs) })
-		isRunInTheLab := s.pkg == "pam/agent" && needs.String() == "root && onhost" // by TestSequencesOfGrants
+		isRunInTheLab := s.pkg == "pam/agent" && needs.String() == "root && onhost" // by TestRandomGrantSequencesLeaveCorrectStateOnRealHost
 		if !isRun && !isRunInTheLab {
 			t.Errorf("no make target runs %s (%s): use tags from the table in packaging/doc/dev/testing.md, "+
 				"or add a call of .ci/suite to the Makefile", s.path, needs)

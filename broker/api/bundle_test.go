@@ -8,7 +8,7 @@ import (
 )
 
 // Fifty large policies in a row make a bundle larger than any other answer may be. Audits and backups must read it.
-func TestABundleOfLargePoliciesIsRead(t *testing.T) {
+func TestClientReadsAuditLogEventsThatExceedTheUsualResponseSizeLimit(t *testing.T) {
 	bundle := make([]byte, maxAnswer+1)
 	b := newFakeBroker(t, func(w http.ResponseWriter, _ *http.Request) { w.Write(bundle) })
 	auditLog := newClient(t, Config{Policy: policyWith(b)}).Record(t.Context())

@@ -86,8 +86,8 @@ func answerWith(status int, body string) http.HandlerFunc {
 	}
 }
 
-// TestClientTriesTheNextBroker has a dead, a foreign and an unavailable broker before one that answers.
-func TestClientTriesTheNextBroker(t *testing.T) {
+// TestClientTriesTheNextBrokerUntilOneAnswers has a dead, a foreign and an unavailable broker before one that answers.
+func TestClientTriesTheNextBrokerUntilOneAnswers(t *testing.T) {
 	t.Parallel() // it waits
 	unused, err := ports.Reserve()
 	if err != nil {
@@ -109,7 +109,7 @@ func TestClientTriesTheNextBroker(t *testing.T) {
 }
 
 // A client goes to the leader that a follower names, if the policy has it. It tries an unavailable one only once.
-func TestClientGoesToTheNamedLeader(t *testing.T) {
+func TestClientIsRedirectedToLeaderOnlyIfPolicyListsThatBroker(t *testing.T) {
 	for name, c := range map[string]struct {
 		status int
 		listed bool
@@ -144,8 +144,8 @@ func TestClientGoesToTheNamedLeader(t *testing.T) {
 	}
 }
 
-// TestRefusalIsNotRetried has the first broker refuse. The client must not ask the second.
-func TestRefusalIsNotRetried(t *testing.T) {
+// TestClientDoesNotTryAnotherBrokerAfterARefusal has the first broker refuse. The client must not ask the second.
+func TestClientDoesNotTryAnotherBrokerAfterARefusal(t *testing.T) {
 	no := newFakeBroker(t, answerWith(403, `{"kind":"denied","message":"no","hint":"ask"}`))
 	yes := newFakeBroker(t, func(http.ResponseWriter, *http.Request) { t.Error("the next broker was asked") })
 	_, err := newClient(t, Config{Policy: policyWith(no, yes)}).Policies(t.Context(), 0)
@@ -154,8 +154,9 @@ func TestRefusalIsNotRetried(t *testing.T) {
 	}
 }
 
-// TestAddressOverrideKeepsThePinnedKeys calls another address. The client accepts only a broker of the policy there.
-func TestAddressOverrideKeepsThePinnedKeys(t *testing.T) {
+// TestClientStillChecksBrokersKeyWhenItsAddressIsOverridden calls another address. The client accepts only a broker of
+// the policy there.
+func TestClientStillChecksBrokersKeyWhenItsAddressIsOverridden(t *testing.T) {
 	real := newFakeBroker(t, answerWith(200, `{"policies":[]}`))
 	other := newFakeBroker(t, answerWith(200, `{"policies":[]}`))
 	if _, err := newClient(t, Config{Policy: policyWith(fakeBroker{t, "b1.invalid:7443", real.key}),
@@ -168,9 +169,9 @@ func TestAddressOverrideKeepsThePinnedKeys(t *testing.T) {
 	}
 }
 
-// TestHostileAnswersAreErrors has an attacker's broker send wrong answers. The client must not panic, follow a redirect
-// or report success.
-func TestHostileAnswersAreErrors(t *testing.T) {
+// TestClientReturnsErrorForMaliciousBrokerResponses has an attacker's broker send wrong answers. The client must not
+// panic, follow a redirect or report success.
+func TestClientReturnsErrorForMaliciousBrokerResponses(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
 		"nothing":        answerWith(200, ""),
 		"no JSON":        answerWith(200, "<html>"),
@@ -229,8 +230,8 @@ func TestUnknownFieldsOfANewerBrokerAreIgnored(t *testing.T) {
 	})
 }
 
-// TestMalformedStreamsEnd reads frames that an attacker's broker made up.
-func TestMalformedStreamsEnd(t *testing.T) {
+// TestMalformedFrameEndsStreamWithError reads frames that an attacker's broker made up.
+func TestMalformedFrameEndsStreamWithError(t *testing.T) {
 	for name, body := range map[string]string{
 		"nothing":             "",
 		"half a line":         `{"beat":"2026-11-23T08:00:00Z"`,
@@ -297,8 +298,8 @@ func TestSilentStreamTimesOut(t *testing.T) {
 	}
 }
 
-// TestThreatAHostileBrokerCannotFloodTheTerminal has a broker refuse with a very long text.
-func TestThreatAHostileBrokerCannotFloodTheTerminal(t *testing.T) {
+// TestThreat_AHostileBrokerCannotFloodTheTerminal has a broker refuse with a very long text.
+func TestThreat_AHostileBrokerCannotFloodTheTerminal(t *testing.T) {
 	long := strings.Repeat("é", 1<<20)
 	p := newFakeBroker(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
@@ -321,9 +322,9 @@ func TestThreatAHostileBrokerCannotFloodTheTerminal(t *testing.T) {
 	}
 }
 
-// TestTruncatedAnswerIsNotForwarded has the leader die in the middle of its answer. The broker that forwarded the
-// request must not report success.
-func TestTruncatedAnswerIsNotForwarded(t *testing.T) {
+// TestBrokerDoesNotForwardATruncatedResponseFromTheLeader has the leader die in the middle of its answer. The broker
+// that forwarded the request must not report success.
+func TestBrokerDoesNotForwardATruncatedResponseFromTheLeader(t *testing.T) {
 	dying := newFakeBroker(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "100")
 		io.WriteString(w, `{"index":1`)
@@ -338,7 +339,7 @@ func TestTruncatedAnswerIsNotForwarded(t *testing.T) {
 	}
 }
 
-func TestBrokerThatHangsUpLaterIsNoBalancer(t *testing.T) {
+func TestErrorDoesNotBlameLoadBalancerIfBrokerHangsUpAfterHandshake(t *testing.T) {
 	b := newFakeBroker(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	if err := newClient(t, Config{Policy: policyWith(b)}).Health(t.Context()); err == nil || RouteHint(err) != "" {
 		t.Errorf("got %v", err)

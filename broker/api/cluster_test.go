@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestBrokenLinks(t *testing.T) {
+func TestVotingBrokersThatCannotReachEachOtherAreListed(t *testing.T) {
 	type names = []statement.BrokerName
 	for situation, c := range map[string]struct {
 		b2   BrokerView
@@ -27,7 +27,7 @@ func TestBrokenLinks(t *testing.T) {
 	}
 }
 
-func TestOnlyTheClocksOfMembersAreChecked(t *testing.T) {
+func TestClockSkewIsCheckedOnlyForCurrentClusterMembers(t *testing.T) {
 	for membership, counts := range map[Membership]bool{
 		MembershipVoter: true, MembershipWatching: true, MembershipListed: false, MembershipRemoved: false,
 	} {

@@ -3,7 +3,7 @@ package api
 import "testing"
 
 // Clients, hosts and brokers of different releases compare these texts.
-func TestTextsThatOtherReleasesCompareAreFrozen(t *testing.T) {
+func TestErrorTextsThatOtherReleasesRelyOnNeverChange(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{UnlistedCA, "this broker's CA key is not in the policy"},
 		{HintUnknownHost, "pim-hostd enrol TOKENFILE"},

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAHostWaitsLongOnlyForItsLastBroker(t *testing.T) {
+func TestHostUsesShortDialTimeoutForAllButLastBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialled := make(chan time.Duration, 3)
 		start := time.Now()
@@ -86,7 +86,7 @@ func streaming(parts ...string) func(net.Conn, *tls.Config) {
 	}
 }
 
-func TestAHostBehindOneAddressLeavesAFrozenBroker(t *testing.T) {
+func TestHostBehindLoadBalancerReconnectsWhenBrokerHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := newHostClient(t, 1, streaming("a slow ", "frame\n"), frozen, streaming())
 		stream, err := host.Watch(t.Context(), nil)
@@ -107,7 +107,7 @@ func TestAHostBehindOneAddressLeavesAFrozenBroker(t *testing.T) {
 	})
 }
 
-func TestAUserBehindOneAddressRetriesAStalledHandshake(t *testing.T) {
+func TestClientBehindLoadBalancerRetriesStalledHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := hostConfig(t, 1, frozen, func(plain net.Conn, config *tls.Config) {
 			conn := tls.Server(plain, config)

@@ -25,7 +25,7 @@ func FuzzHostSearch(f *testing.F) {
 	})
 }
 
-func TestAFilterWithinSelectorsSelectsWhatBothDo(t *testing.T) {
+func TestFilterWithTwoSelectorsMatchesOnlyHostsThatBothSelect(t *testing.T) {
 	hosts := map[statement.HostName]map[string]string{"a": {"tier": "db"}, "b": {"tier": "db", "site": "x"}, "c": {"tier": "web"}}
 	selectors := []policy.Selector{{}, {Any: true}, {Names: []statement.HostName{"a", "b"}}, {Names: []statement.HostName{"c"}},
 		{Labels: hosts["a"]}, {Labels: hosts["c"]}, {Labels: map[string]string{"site": "x"}}}

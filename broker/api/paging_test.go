@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAPagedListIsWholeOrAnError(t *testing.T) {
+func TestPaginationReturnsCompleteListOrError(t *testing.T) {
 	type page struct {
 		items []int
 		more  bool

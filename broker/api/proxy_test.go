@@ -32,7 +32,7 @@ func asUserAndHost(user Config) []Config {
 	return []Config{user, host}
 }
 
-func TestAnotherBrokerIsTriedThroughTheProxy(t *testing.T) {
+func TestClientTriesAnotherBrokerIfProxyRefusesToConnectToOne(t *testing.T) {
 	up := brokerBehindProxy(t)
 	refused := brokerBehindProxy(t)
 	_, port, _ := net.SplitHostPort(up.address)
@@ -46,7 +46,7 @@ func TestAnotherBrokerIsTriedThroughTheProxy(t *testing.T) {
 	}
 }
 
-func TestProxyThatLeadsToAnotherKeyIsRefused(t *testing.T) {
+func TestClientRefusesServerWithWrongKeyEvenThroughAProxy(t *testing.T) {
 	other := newFakeBroker(t, func(http.ResponseWriter, *http.Request) { t.Error("the server received a request") })
 	listed := brokerBehindProxy(t)
 	listed.address = proxytest.Behind(other.address)

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/protocol/invite"
 )
 
-func TestMeetBrokerWaitsForABrokerThatReopensItsPort(t *testing.T) {
+func TestFirstContactWithBrokerRetriesAfterClosedConnection(t *testing.T) {
 	var calls atomic.Int32
 	var own atomic.Pointer[Setup]
 	fake := newFakeBroker(t, func(w http.ResponseWriter, _ *http.Request) {

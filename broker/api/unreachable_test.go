@@ -9,7 +9,7 @@ import (
 )
 
 // Waiting does not help a computer that knows only the key of a broker that is cut off from the others.
-func TestTheHintNamesNewKeysEvenIfAKnownBrokerAnswers(t *testing.T) {
+func TestErrorForUnknownBrokerKeySuggestsLoggingInRatherThanWaiting(t *testing.T) {
 	cutOff := broker.Refusef(broker.Unavailable, "try again in a moment", "this broker is currently unavailable")
 	err := new(Client).unreachable([]error{errWrongBroker, cutOff, errWrongBroker})
 	refusal, is := errors.AsType[*broker.Error](err)

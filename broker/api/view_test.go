@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestRequiredFieldsAreAlwaysEncoded encodes empty views. Scripts rely on these fields.
-func TestRequiredFieldsAreAlwaysEncoded(t *testing.T) {
+// TestJSONFieldsThatScriptsNeedArePresentEvenWhenEmpty encodes empty views. Scripts rely on these fields.
+func TestJSONFieldsThatScriptsNeedArePresentEvenWhenEmpty(t *testing.T) {
 	for fields, view := range map[string]any{
 		"id role scope person state reason ticket filed_at expires_at needs decisions grant": RequestView{},
 		"id request person role hosts from until phase":                                      GrantView{},

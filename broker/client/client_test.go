@@ -83,14 +83,14 @@ func TestRequestIsApprovedAndYieldsACertificate(t *testing.T) {
 	}
 }
 
-func TestOpenFailsBeforeJoin(t *testing.T) {
+func TestClientCannotBeOpenedBeforeItJoinsADeployment(t *testing.T) {
 	if _, err := Open(Config{Dir: t.TempDir()}); err != ErrNotJoined {
 		t.Errorf("got %v", err)
 	}
 }
 
 // A key without a touch signs nothing that needs one, so nobody files it in vain.
-func TestPlainKeyDoesNotSignWhatNeedsASecurityKey(t *testing.T) {
+func TestClientRefusesToSignWithPlainKeyIfSecurityKeyIsRequired(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
 		role.Factors.Ask = policy.SecurityKey

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestEarlierGrantsAreVerifiedAsFarAsSignaturesGo(t *testing.T) {
+func TestPastGrantsAreMarkedVerifiedOnlyIfSignaturesProveThem(t *testing.T) {
 	d := brokertest.New(t, nil)
 	c := join(t, d, "bob")
 	db1 := brokertest.Key(t)
@@ -74,13 +74,13 @@ func isEarlierVerified(t *testing.T, c *Client, s *brokertest.HostStory) bool {
 	return got.Reports[0].Verified
 }
 
-func TestEarlierCommandsAcceptNoForgery(t *testing.T) {
+func TestForgedPastCommandsAreNotMarkedVerified(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, s *brokertest.HostStory) bool {
 		return isEarlierVerified(t, join(t, s.Deployment, "bob"), s)
 	})
 }
 
-func TestAnEarlierCommandOfAHostThatWasRemovedBeforeIsNotVerified(t *testing.T) {
+func TestCommandReportedAfterHostRemovalIsNotVerified(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartToken-1, func(t *testing.T, s *brokertest.HostStory) bool {
 		c := join(t, s.Deployment, "bob")
 		head := s.Head(statement.KindRemoval, "dave")

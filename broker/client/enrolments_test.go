@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestARememberedEnrolmentNeedsItsOwnSignatures(t *testing.T) {
+func TestEnrolmentCacheDoesNotAcceptSamePayloadWithWrongSignature(t *testing.T) {
 	d := brokertest.New(t, nil)
 	db1 := d.Enrolment("db1", "db", brokertest.Key(t))
 	db2 := d.Enrolment("db2", "db", brokertest.Key(t))

@@ -98,7 +98,7 @@ func (l *lyingFleet) rekeyed(name statement.HostName, enrolment statement.Proof,
 	return answer
 }
 
-func TestASearchCannotSwapAHostsKey(t *testing.T) {
+func TestBrokerCannotSwapAHostsKeyInSearchResults(t *testing.T) {
 	l := startLyingFleet(t)
 	machine := brokertest.Key(t)
 	thief := brokertest.Key(t)
@@ -115,7 +115,7 @@ func TestASearchCannotSwapAHostsKey(t *testing.T) {
 	l.wantKey("db1", newKey, matchesOf(db1))
 }
 
-func TestASearchCannotBringBackARemovedHost(t *testing.T) {
+func TestBrokerCannotReviveRemovedHostInSearchResults(t *testing.T) {
 	l := startLyingFleet(t)
 	stolen := brokertest.Key(t)
 	pooled := brokertest.Key(t)
@@ -129,7 +129,7 @@ func TestASearchCannotBringBackARemovedHost(t *testing.T) {
 	l.wantKey("app-1", nil, matchesOf(l.Enrol(l.ByKey("app-1"), "app-1", pooled, 1)))
 }
 
-func TestASearchCannotBringBackAHostThatLeftItsPool(t *testing.T) {
+func TestBrokerCannotReviveFormerPoolHostInSearchResults(t *testing.T) {
 	for _, filter := range []api.HostFilter{api.HostsNamed("web-1"), {Labels: map[string]string{"tier": "web"}}} {
 		l := startLyingFleet(t)
 		machine := brokertest.Key(t)
@@ -147,7 +147,7 @@ func TestASearchCannotBringBackAHostThatLeftItsPool(t *testing.T) {
 }
 
 // An honest broker sends the removals for each name in a search, even if the rest of the filter excludes that host.
-func TestTheRemovalOfAnEarlierMachineKeepsAPoolHost(t *testing.T) {
+func TestPoolHostStaysKnownWhenEarlierHostWithSameNameIsRemoved(t *testing.T) {
 	l := startLyingFleet(t)
 	machine := brokertest.Key(t)
 	current := l.Enrol(l.ByInstance(l.Cloud, "1"), "web-1", machine, -3600)
@@ -162,7 +162,7 @@ func TestTheRemovalOfAnEarlierMachineKeepsAPoolHost(t *testing.T) {
 	l.wantKey("web-1", machine, matchesOf(current))
 }
 
-func TestASearchCannotHideTheOwnerOfACopiedKey(t *testing.T) {
+func TestCopiedHostKeyIsRefusedEvenIfSearchResultsOmitItsOwner(t *testing.T) {
 	l := startLyingFleet(t)
 	victim := brokertest.Key(t)
 	copier := brokertest.Key(t)
@@ -171,7 +171,7 @@ func TestASearchCannotHideTheOwnerOfACopiedKey(t *testing.T) {
 	l.wantKey("app-2", nil, l.rekeyed("app-2", l.Enrol(l.ByKey("app-2"), "app-2", copier, 0), copier, victim, 1))
 }
 
-func TestASearchBringsNoLateHostOfAFormerOperator(t *testing.T) {
+func TestHostSearchRejectsNewHostEnrolledByFormerOperator(t *testing.T) {
 	l := startLyingFleet(t)
 	machine := brokertest.Key(t)
 	db1 := l.Enrolment("db1", "db", machine)
@@ -185,7 +185,7 @@ func TestASearchBringsNoLateHostOfAFormerOperator(t *testing.T) {
 	}
 }
 
-func TestASearchFindsOnlyWhatMatchesAndAdmitsWhatIsMissing(t *testing.T) {
+func TestClientRejectsIncompleteHostSearchResults(t *testing.T) {
 	l := startLyingFleet(t)
 	filter := api.HostFilter{Labels: map[string]string{"tier": "db"}}
 	answer := matchesOf(l.Enrolment("db1", "db", brokertest.Key(t)), l.Enrolment("web1", "web", brokertest.Key(t)))
@@ -205,7 +205,7 @@ func TestASearchFindsOnlyWhatMatchesAndAdmitsWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestASmallFleetIsFetchedWhenItHasChanged(t *testing.T) {
+func TestSmallFleetHostListIsRefetchedWhenChanged(t *testing.T) {
 	l := startLyingFleet(t)
 	machine := brokertest.Key(t)
 	both := matchesOf(l.Enrolment("db1", "db", machine), l.Enrolment("db2", "db", brokertest.Key(t)))
@@ -230,7 +230,7 @@ func TestASmallFleetIsFetchedWhenItHasChanged(t *testing.T) {
 	}
 }
 
-func TestALargeFleetIsFetchedAgainWhenChangesMayBeMissing(t *testing.T) {
+func TestLargeFleetHostListIsRefetchedIfChangesMayBeMissing(t *testing.T) {
 	l := startLyingFleet(t)
 	machine := brokertest.Key(t)
 	answer := matchesOf(l.Enrolment("db1", "db", machine))
@@ -258,7 +258,7 @@ func TestALargeFleetIsFetchedAgainWhenChangesMayBeMissing(t *testing.T) {
 	}
 }
 
-func TestSomeSavedHostsDoNotLimitTheDomainsOfAFormerOperator(t *testing.T) {
+func TestFormerOperatorsHostIsAcceptedEvenIfCacheHasOnlyOtherDomains(t *testing.T) {
 	l := startLyingFleet(t)
 	eu := brokertest.Key(t)
 	us := brokertest.Key(t)

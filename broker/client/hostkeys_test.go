@@ -17,7 +17,7 @@ type listedHost struct {
 	identity ssh.Signer
 }
 
-func TestTheEarliestClaimToAnSSHHostKeyCounts(t *testing.T) {
+func TestDuplicateSSHHostKeyBelongsToHostThatClaimedItFirst(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	key, _ := statement.KeyOf(brokertest.Key(t).PublicKey())
 	sign := func(body statement.Body, signers ...ssh.Signer) statement.Proof {

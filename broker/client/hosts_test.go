@@ -53,7 +53,7 @@ func checkEnrolment(t *testing.T, d *brokertest.Deployment, proof statement.Proo
 	return problem
 }
 
-func TestHostNeedsTheTokenOfAnOperator(t *testing.T) {
+func TestClientTrustsHostOnlyWithOperatorSignedEnrolmentToken(t *testing.T) {
 	d := brokertest.New(t, nil)
 	other := brokertest.New(t, nil)
 	honest := enrolment(t, d, "dave", "db1")
@@ -87,7 +87,7 @@ func TestHostNeedsTheTokenOfAnOperator(t *testing.T) {
 	}
 }
 
-func TestHostStaysWhenItsOperatorLeaves(t *testing.T) {
+func TestHostStaysTrustedAfterEnrollingOperatorLeaves(t *testing.T) {
 	d := brokertest.New(t, nil)
 	before := enrolment(t, d, "dave", "db1")
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) { doc.Operators = []statement.Person{"frank"} }),
@@ -101,7 +101,7 @@ func TestHostStaysWhenItsOperatorLeaves(t *testing.T) {
 }
 
 // After a restore from a backup that lacks it, a host enrols again with the token and the identity that it has.
-func TestHostThatEnrolledAgainIsTheSameMachine(t *testing.T) {
+func TestHostReenrolledAfterRestoreIsTreatedAsSameHost(t *testing.T) {
 	d := brokertest.New(t, nil)
 	payload, signers := enrolmentOf(t, d, d.HostTokenBy("dave", d.Keys["dave"], "db1", nil, nil), "db1")
 	var body statement.Enrolment
@@ -152,7 +152,7 @@ func TestHostThatEnrolledAgainIsTheSameMachine(t *testing.T) {
 	}
 }
 
-func TestTheListOfHostsAcceptsNoForgery(t *testing.T) {
+func TestHostListRejectsForgedEnrolmentsAndReports(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartReport, func(t *testing.T, s *brokertest.HostStory) bool {
 		hosts, err := newPoolClient(t, s.Pools).VerifyHosts(api.Hosts{Hosts: []api.HostView{{Enrolment: s.Enrolment}}})
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // Package client of 0.4.0 wrote testdata/0.4.0 in a large fleet. It saw db2 and app-1 removed, web-1 leave its pool, and
 // db1 get new keys. lies.json has enrolments that it then refused, each with a part of its warning.
-func TestAllFilesOfTheLastReleaseAreImported(t *testing.T) {
+func TestHostFilesSavedByPreviousReleaseAreImported(t *testing.T) {
 	for name, obstacle := range map[string]string{"saved": "unrelated", "in memory": hoststore.File + ".lock"} {
 		t.Run(name, func(t *testing.T) {
 			check := func(err error) {
@@ -63,7 +63,7 @@ func TestAllFilesOfTheLastReleaseAreImported(t *testing.T) {
 }
 
 // The token here would fail under its revision, which shows whether that revision is read.
-func TestOnlyAnImportedHostIsCheckedAgainstItsOldRevision(t *testing.T) {
+func TestSavedHostIsVerifiedAgainOnlyIfImportedFromOlderRelease(t *testing.T) {
 	d := brokertest.New(t, nil)
 	c := join(t, d, "alice")
 	for isImported, want := range map[bool]int{true: 0, false: 1} {

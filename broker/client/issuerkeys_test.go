@@ -21,7 +21,7 @@ func (d *directory) verifyPending(c *Client, dossier broker.Dossier) (Request, e
 	return d.reopen(c).VerifyViewContext(d.t.Context(), view)
 }
 
-func TestKeysAreFetchedAfterAnHourAndForAnUnknownKey(t *testing.T) {
+func TestProviderKeysAreRefetchedAfterOneHourOrForUnknownKey(t *testing.T) {
 	d := newDirectory(t, nil)
 	bob := d.join("bob")
 	verify := func(dossier broker.Dossier, fetches int) {
@@ -45,7 +45,7 @@ func TestKeysAreFetchedAfterAnHourAndForAnUnknownKey(t *testing.T) {
 	}
 }
 
-func TestKeysCountForADayWhileTheProviderIsDown(t *testing.T) {
+func TestCachedProviderKeysStayValidForOneDayWhileProviderIsDown(t *testing.T) {
 	d := newDirectory(t, nil)
 	bob := d.join("bob")
 	dossier := d.requestBy(d.member("zoe", "dba"))
@@ -68,7 +68,7 @@ func TestKeysCountForADayWhileTheProviderIsDown(t *testing.T) {
 	d.must(err)
 }
 
-func TestUnknownKeysCauseFewFetches(t *testing.T) {
+func TestProviderKeyFetchesForUnknownKeysAreRateLimited(t *testing.T) {
 	d := newDirectory(t, nil)
 	bob := d.join("bob")
 	dossier := d.requestBy(d.member("zoe", "dba"))
@@ -84,7 +84,7 @@ func TestUnknownKeysCauseFewFetches(t *testing.T) {
 	}
 }
 
-func TestKeyThatProvedAGrantCountsForThatGrantAlone(t *testing.T) {
+func TestWithdrawnProviderKeyStaysValidOnlyForGrantsAlreadyVerified(t *testing.T) {
 	d := newDirectory(t, nil)
 	alice := d.join("alice")
 	lead := d.member("lena", "leads")
@@ -116,7 +116,7 @@ func TestKeyThatProvedAGrantCountsForThatGrantAlone(t *testing.T) {
 	}
 }
 
-func TestWindowSaysWhoseSignInCutItShort(t *testing.T) {
+func TestGrantShowsWhoseSSOSessionShortenedItsWindow(t *testing.T) {
 	d := newDirectory(t, nil)
 	dossier := d.requestBy(d.member("zoe", "dba"))
 	key := d.Keys["frank"]
@@ -132,7 +132,7 @@ func TestWindowSaysWhoseSignInCutItShort(t *testing.T) {
 	}
 }
 
-func TestPendingRequestExpiresWithTheSignInOfAnApproval(t *testing.T) {
+func TestPendingRequestExpiresWhenItsApproversSSOSessionDoes(t *testing.T) {
 	d := newDirectory(t, func(r *policy.Role) { r.Approvals.Count = 2 })
 	dossier := d.requestBy("alice")
 	key := d.Keys["frank"]

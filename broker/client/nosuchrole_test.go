@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestARequestForAnAccountNamesTheRoleThatGivesIt(t *testing.T) {
+func TestErrorSuggestsARoleIfUserRequestsAnAccountByMistake(t *testing.T) {
 	c := join(t, brokertest.New(t, nil), "alice")
 	for typed, want := range map[statement.RoleName]broker.Wording{
 		"postgres": {Text: "postgres is an account, not a role: role db-admin gives access to it",

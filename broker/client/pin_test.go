@@ -11,7 +11,7 @@ import (
 )
 
 // Several programs of one person may write the chain at once, and the one that knows the least may write last.
-func TestPinnedChainNeverGoesBack(t *testing.T) {
+func TestSavedPolicyNeverRollsBackToOlderRevision(t *testing.T) {
 	d := brokertest.New(t, nil)
 	config := Config{Dir: t.TempDir()}
 	clients := []*Client{joinWith(t, d, config)}
@@ -40,7 +40,7 @@ func TestPinnedChainNeverGoesBack(t *testing.T) {
 	}
 }
 
-func TestPinDoesNotVerifyTheSavedRevisionsAgain(t *testing.T) {
+func TestSavingPolicyDoesNotReverifySavedRevisions(t *testing.T) {
 	c := joinWith(t, brokertest.New(t, nil), Config{Dir: t.TempDir()})
 	before := statement.Verifications()
 	if err := errors.Join(c.Pin(), c.Pin()); err != nil || statement.Verifications() != before {

@@ -93,7 +93,7 @@ func TestBrokersCannotInventAHostOfAPool(t *testing.T) {
 	}
 }
 
-func TestAHostOfAPoolAnswersToItsNameOnly(t *testing.T) {
+func TestPoolHostCannotClaimAnotherHostsAddress(t *testing.T) {
 	p := brokertest.NewWithPools(t, func(doc *policy.Document) { delete(doc.Pools, "app") })
 	c := newPoolClient(t, p)
 	db1 := p.Enrol(p.HostTokenBy("dave", p.Keys["dave"], "db1", nil, func(token *statement.HostToken) {
@@ -112,7 +112,7 @@ func TestAHostOfAPoolAnswersToItsNameOnly(t *testing.T) {
 	}
 }
 
-func TestALivingHostOutlastsTheProvidersKey(t *testing.T) {
+func TestKnownPoolHostStaysTrustedAfterProviderKeyRotation(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	early := newPoolClient(t, p)
 	identity := brokertest.Key(t)
@@ -138,7 +138,7 @@ func TestALivingHostOutlastsTheProvidersKey(t *testing.T) {
 	}
 }
 
-func TestBrokersCannotBringAPastHostBack(t *testing.T) {
+func TestBrokersCannotReviveFormerPoolHost(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	c := newPoolClient(t, p)
 	identity := brokertest.Key(t)
@@ -169,7 +169,7 @@ func TestBrokersCannotBringAPastHostBack(t *testing.T) {
 	c.show("app-7 web-1", hosts...)
 }
 
-func TestTheClientFollowsAPoolAsItChanges(t *testing.T) {
+func TestClientTracksPoolHostsJoiningAndLeaving(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	c := newPoolClient(t, p)
 	stolen := brokertest.Key(t)

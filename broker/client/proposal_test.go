@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOnlyTheNewestSignedRevisionsAreRemembered(t *testing.T) {
+func TestClientRemembersOnlyTheNewestRevisionsThatItsUserSigned(t *testing.T) {
 	c := join(t, brokertest.New(t, nil), "dave")
 	for number := range uint64(maxSigned + 1) {
 		for range 2 {

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
+func TestRemovedHostsStayRemovedAfterOldRemovalsArePruned(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	c := newPoolClient(t, p)
 	stolen := brokertest.Key(t)
@@ -75,7 +75,7 @@ func (c *poolClient) manyRemovals(ago statement.Seconds) (removed []statement.Pr
 }
 
 // The machine keeps its provider's token and the key that the token commits to.
-func TestAPrunedMachineCannotRedateItsProvidersToken(t *testing.T) {
+func TestRemovedHostCannotReuseItsTokenEvenAfterClientForgetsTheRemoval(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	c := newPoolClient(t, p)
 	stolen := brokertest.Key(t)

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestVerifyDossierRefusesWhatItsPeopleDidNotSign(t *testing.T) {
+func TestClientRefusesGrantProofThatUsersDidNotSign(t *testing.T) {
 	d := brokertest.New(t, nil)
 	other := brokertest.New(t, nil)
 	key := brokertest.Key(t)
@@ -59,7 +59,7 @@ func TestVerifyDossierRefusesWhatItsPeopleDidNotSign(t *testing.T) {
 	}
 }
 
-func TestStateFollowsFromSignedStatements(t *testing.T) {
+func TestRequestStateIsDerivedFromSignedMessagesNotBrokerClaims(t *testing.T) {
 	d := brokertest.New(t, nil)
 	key := brokertest.Key(t)
 	request := d.SignRequest("alice", "db-admin", "db1", 3600, key, nil)
@@ -111,7 +111,7 @@ func TestStateFollowsFromSignedStatements(t *testing.T) {
 }
 
 // Otherwise revoke would wait for db1 alone, while the grant also works on db2.
-func TestAGrantThatANonApproverNarrowedFailsVerification(t *testing.T) {
+func TestGrantFailsVerificationIfANonApproverNarrowedItsHosts(t *testing.T) {
 	d := brokertest.New(t, nil)
 	request := d.SignRequest("alice", "db-admin", "db1", 3600, brokertest.Key(t), func(r *statement.Request) { r.Hosts = append(r.Hosts, "db2") })
 	dossier := broker.Dossier{Request: request, Decisions: []statement.Proof{d.Approve("bob", request, nil),

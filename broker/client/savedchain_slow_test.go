@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/brokertest"
 )
 
-func TestALongHistoryOfAnOlderReleaseIsNeverCalledDamaged(t *testing.T) {
+func TestLongPolicyHistoryFromOlderReleaseIsNotReportedDamaged(t *testing.T) {
 	d := brokertest.New(t, nil)
 	d.GrowHistory()
 	upgradedAt := d.Chain.Ref()
@@ -86,7 +86,7 @@ func TestALongHistoryOfAnOlderReleaseIsNeverCalledDamaged(t *testing.T) {
 	})
 }
 
-func TestDamageToOneFileNeverTakesALongHistoryBack(t *testing.T) {
+func TestOneDamagedFileNeverRollsBackLongPolicyHistory(t *testing.T) {
 	d := brokertest.New(t, nil)
 	config := Config{Dir: t.TempDir()}
 	c := joinWith(t, d, config)
@@ -104,7 +104,7 @@ func TestDamageToOneFileNeverTakesALongHistoryBack(t *testing.T) {
 	}
 }
 
-func TestALostLongHistoryIsNotReplacedByItsStart(t *testing.T) {
+func TestClientFailsRatherThanRollsBackIfLongPolicyHistoryIsLost(t *testing.T) {
 	d := brokertest.New(t, nil)
 	config := Config{Dir: t.TempDir()}
 	c := joinWith(t, d, config)

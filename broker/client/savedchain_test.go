@@ -25,7 +25,7 @@ func wantSaved(t *testing.T, d *brokertest.Deployment, config Config) int {
 	return int(statement.Verifications() - before)
 }
 
-func TestRevisionsThatAnOlderReleaseSavedCount(t *testing.T) {
+func TestPolicyRevisionsSavedByOlderReleaseAreLoaded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	config := Config{Dir: t.TempDir()}
 	for range 2 { // first without verified files, then with outdated ones
@@ -44,7 +44,7 @@ func TestRevisionsThatAnOlderReleaseSavedCount(t *testing.T) {
 	}
 }
 
-func TestACutChainFileIsRestored(t *testing.T) {
+func TestTruncatedSignedPolicyFileIsRestored(t *testing.T) {
 	d := brokertest.New(t, nil)
 	first, err := FormatChainFile(d.Chain.Proofs())
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(nil), "dave"))

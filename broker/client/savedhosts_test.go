@@ -115,7 +115,7 @@ func (c *poolClient) wantKnown(want string) {
 	}
 }
 
-func TestAChangeThatCannotBeVerifiedYetIsFetchedAgain(t *testing.T) {
+func TestHostChangeThatCannotBeVerifiedYetIsFetchedAgain(t *testing.T) {
 	forFleetSizes(t, func(t *testing.T, f *honestFleet) {
 		f.replaceDB1(false)
 		f.find(api.HostsNamed("db2"))
@@ -131,7 +131,7 @@ func TestAChangeThatCannotBeVerifiedYetIsFetchedAgain(t *testing.T) {
 	})
 }
 
-func TestThePolicyIsUpdatedBeforeAHostIsRefused(t *testing.T) {
+func TestClientUpdatesPolicyBeforeRejectingHost(t *testing.T) {
 	forFleetSizes(t, func(t *testing.T, f *honestFleet) {
 		f.replaceDB1(true)
 		f.find(api.HostsNamed("db3"))
@@ -142,7 +142,7 @@ func TestThePolicyIsUpdatedBeforeAHostIsRefused(t *testing.T) {
 	})
 }
 
-func TestAnUnrelatedRevisionFetchesAndChangesNoHosts(t *testing.T) {
+func TestUnrelatedRevisionDoesNotRefetchOrChangeSavedHosts(t *testing.T) {
 	forFleetSizes(t, func(t *testing.T, f *honestFleet) {
 		seenAt := HostsSeenAt(f.config.Dir)
 		f.revise(func(*policy.Document) {})
@@ -199,7 +199,7 @@ func (c *poolClient) hostFiles() []string {
 	return paths
 }
 
-func TestABrokerGainsNothingFromADamagedFile(t *testing.T) {
+func TestBrokerCannotRollBackHostsIfOneCacheFileIsDamaged(t *testing.T) {
 	for name, damage := range damages {
 		t.Run(name, func(t *testing.T) {
 			l := startLyingFleet(t)
@@ -216,7 +216,7 @@ func TestABrokerGainsNothingFromADamagedFile(t *testing.T) {
 	}
 }
 
-func TestABrokerGainsNothingWhenBothCopiesAreDamaged(t *testing.T) {
+func TestBrokerCannotReviveRemovedHostIfBothCacheCopiesAreDamaged(t *testing.T) {
 	for name, damage := range damages {
 		t.Run(name, func(t *testing.T) {
 			l := startLyingFleet(t)
@@ -257,7 +257,7 @@ func TestHostsAreKeptInMemoryUntilTheyCanBeSaved(t *testing.T) {
 	tryToUndo()
 }
 
-func TestABrokerCannotSwapAHostWhileTheClientLacksItsRevision(t *testing.T) {
+func TestBrokerCannotSwapAHostsKeyWhileClientsPolicyIsOutdated(t *testing.T) {
 	l := startLyingFleet(t)
 	machine := brokertest.Key(t)
 	older := l.chain

@@ -121,7 +121,7 @@ func (d *directory) must(err error) {
 
 func in(groups ...string) issuertest.Claims { return issuertest.Claims{"groups": groups} }
 
-func TestSignInIsSavedAndMakesThePerson(t *testing.T) {
+func TestSavedSSOSessionDeterminesWhichUserTheClientActsAs(t *testing.T) {
 	d := newDirectory(t, nil)
 	c := d.join("")
 	if err := c.CheckCanSign(); !errors.As(err, new(*SignInError)) {
@@ -156,7 +156,7 @@ func TestSignInIsSavedAndMakesThePerson(t *testing.T) {
 	}
 }
 
-func TestUseSignInRefuses(t *testing.T) {
+func TestClientRefusesMismatchedExpiredOrUnverifiableSSOToken(t *testing.T) {
 	d := newDirectory(t, nil)
 	withdrawn := d.token("alice", d.Keys["alice"], nil)
 	d.corp.Rotate(t)
@@ -177,7 +177,7 @@ func TestUseSignInRefuses(t *testing.T) {
 	}
 }
 
-func TestDamagedSignInLeavesAListedKeyWorking(t *testing.T) {
+func TestDamagedSSOSessionFileLeavesListedKeyWorking(t *testing.T) {
 	d := newDirectory(t, nil)
 	c := d.join("alice")
 	d.must(c.write(signInFile, []byte("{")))
@@ -186,7 +186,7 @@ func TestDamagedSignInLeavesAListedKeyWorking(t *testing.T) {
 	}
 }
 
-func TestSignInToAsk(t *testing.T) {
+func TestRequestUsesSSOLoginOnlyIfItIsNeeded(t *testing.T) {
 	const orTell = "; if you are not prompted for MFA, tell the identity provider's administrator"
 	demanded := func(r *policy.Role) { r.SignIn = "corp" }
 	factor := func(r *policy.Role) { r.Factors = policy.Factors{Ask: policy.SignInFactor, Fresh: 600} }
@@ -243,7 +243,7 @@ func outcome(s *policy.SignIn, err error) string {
 	return "none"
 }
 
-func TestApproverSendsATokenOnlyForAPartThatTheirNameDoesNotFit(t *testing.T) {
+func TestApproverSendsSSOTokenOnlyIfQuorumNeedsTheirSSOGroup(t *testing.T) {
 	d := newDirectory(t, func(r *policy.Role) {
 		r.Approvals.From = []policy.Name{"approvers"}
 		r.And = []policy.Part{{Count: 1, From: []policy.Name{"corp:leads"}}}
@@ -263,7 +263,7 @@ func TestApproverSendsATokenOnlyForAPartThatTheirNameDoesNotFit(t *testing.T) {
 	}
 }
 
-func TestOwnsGoesBySubject(t *testing.T) {
+func TestRequestBelongsToSSOUserWithSameSubjectNotSameName(t *testing.T) {
 	d := newDirectory(t, nil)
 	dossier := d.requestBy(d.member("zoe", "dba"))
 	for subject, want := range map[string]bool{"id-zoe": true, "id-of-the-next-zoe": false} {
@@ -276,7 +276,7 @@ func TestOwnsGoesBySubject(t *testing.T) {
 	}
 }
 
-func TestApprovalStopsCountingWhenStewardsRemoveTheProvidersKey(t *testing.T) {
+func TestSSOApprovalBecomesInvalidWhenStewardsRemoveProviderKey(t *testing.T) {
 	d := newDirectory(t, func(r *policy.Role) { r.Approvals.Count = 2 })
 	listKeys := func(doc *policy.Document) {
 		keys, err := issuer.ParseKeySet(d.corp.KeySet())
@@ -301,7 +301,7 @@ func TestApprovalStopsCountingWhenStewardsRemoveTheProvidersKey(t *testing.T) {
 	}
 }
 
-func TestApproverWithoutASubjectIsNeitherNamedNorToldToSignIn(t *testing.T) {
+func TestApproverWhoCannotUseSSOIsNotSuggestedIfRoleRequiresIt(t *testing.T) {
 	d := newDirectory(t, func(r *policy.Role) { r.Factors.Approve = policy.SignInFactor })
 	none := d.NextPolicy(func(doc *policy.Document) { doc.People["bob"].Subjects["corp"] = "" })
 	d.AdoptPolicy(d.SignPolicy(none, none.Stewards.People...))

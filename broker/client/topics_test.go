@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestTopicsOfNewUnpinnedKeys(t *testing.T) {
+func TestDetectionOfFormerOperatorsKeysSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	topictest.Compare(brokertest.New(t, nil), func(c policy.Chain) any {
 		client := Client{shared: &shared{chain: c}}
 		var isDue []bool

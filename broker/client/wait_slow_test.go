@@ -15,7 +15,7 @@ import (
 )
 
 // A real broker sends an approver no event for another user's request, so this waits for its next heartbeat.
-func TestChangesWakesAnApproverIfOthersIsSet(t *testing.T) {
+func TestWaitingApproverIsWokenByAnotherUsersRequest(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second) // after a minute, Next returns without a change
 	defer cancel()
 	must := func(err error) {

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestUnsoundAdminRolesAreRefused(t *testing.T) {
+func TestInvalidAdminRolesAreRefused(t *testing.T) {
 	for want, change := range map[string]func(*Role){
 		"expected operator or auditor":      func(r *Role) { r.Admin = "steward" },
 		"hosts: does not apply":             func(r *Role) { r.Hosts.Any = true },
@@ -29,7 +29,7 @@ func TestUnsoundAdminRolesAreRefused(t *testing.T) {
 	}
 }
 
-func TestOnlyAnAdminRoleReplacesThePermanentAdminsOfItsKind(t *testing.T) {
+func TestPermanentAdminsMayBeOmittedOnlyIfMatchingAdminRoleExists(t *testing.T) {
 	d := withEveryField()
 	d.Operators = nil
 	if d.Check() != nil {
@@ -41,7 +41,7 @@ func TestOnlyAnAdminRoleReplacesThePermanentAdminsOfItsKind(t *testing.T) {
 	}
 }
 
-func TestOnlyAnEligibleHolderIsAnAdminByRole(t *testing.T) {
+func TestAdminRoleAppliesOnlyWhileUserHoldsItAndIsEligible(t *testing.T) {
 	d := withEveryField()
 	held := d.Holding("alice", statement.Operator, statement.Auditor)
 	switch {
@@ -54,7 +54,7 @@ func TestOnlyAnEligibleHolderIsAnAdminByRole(t *testing.T) {
 	}
 }
 
-func TestAWindowMakesOnlyItsHolderThatAdmin(t *testing.T) {
+func TestAdminGrantGivesOneAdminRoleToItsHolderAndNobodyElse(t *testing.T) {
 	d := withEverySection()
 	d.AuditorGroups = []Name{"corp:audit"}
 	changeRole(&d, "operator", func(r *Role) { r.Eligible = []Name{"alice", "erin"} })

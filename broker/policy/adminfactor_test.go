@@ -43,7 +43,7 @@ func signedWith(t *testing.T, doc Document, signers ...ssh.Signer) statement.Pro
 	return p
 }
 
-func TestThreatARevisionNeedsTheStrongerOfTheOldAndTheNewMFA(t *testing.T) {
+func TestThreat_ARevisionNeedsTheStrongerOfTheOldAndTheNewMFA(t *testing.T) {
 	factors := []FactorKind{NoFactor, SecurityKeyTouch, SecurityKey} // in the order of the signers
 	signers := []func(string) ssh.Signer{signer, withTouch, withPIN}
 	for before, old := range factors {
@@ -66,7 +66,7 @@ func TestThreatARevisionNeedsTheStrongerOfTheOldAndTheNewMFA(t *testing.T) {
 	}
 }
 
-func TestCustodiansReplaceALostSecurityKey(t *testing.T) {
+func TestCustodiansCanReplaceAStewardsLostSecurityKey(t *testing.T) {
 	doc := withStewardFactor(SecurityKey)
 	doc.Breakglass = &Breakglass{Needed: 2, Longest: hour, Delay: hour,
 		Custodians: map[CustodianName]statement.Key{"c1": key("c1"), "c2": key("c2")}}

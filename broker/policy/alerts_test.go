@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCheckRefusesAlertsAndReviewsThatCannotWork(t *testing.T) {
+func TestPolicyCheckRefusesUnworkableAlertAndReviewSettings(t *testing.T) {
 	acts := func(rule AlertRule, action AlertAction) func(*Role) {
 		return func(r *Role) { r.OnAlert = map[AlertRule]AlertAction{rule: action} }
 	}

@@ -27,9 +27,9 @@ func withNewSteward() Document {
 	return doc
 }
 
-// TestThreatBreakglassChangesNeedStewardsAndCustodians signs revisions for a policy that needs two of three stewards,
+// TestThreat_BreakglassChangesNeedStewardsAndCustodians signs revisions for a policy that needs two of three stewards,
 // and two of c1, c2 and c3.
-func TestThreatBreakglassChangesNeedStewardsAndCustodians(t *testing.T) {
+func TestThreat_BreakglassChangesNeedStewardsAndCustodians(t *testing.T) {
 	first := genesis(t, withBreakglass(), "carol", "dave")
 	before := advance(t, first, withChangedCustodian(), "carol", "dave", "c1", "c2") // c3 was removed, and c4 came
 	unguarded := withChangedCustodian()
@@ -94,9 +94,9 @@ func TestThreatBreakglassChangesNeedStewardsAndCustodians(t *testing.T) {
 	}
 }
 
-// TestThreatOneCustodianCannotSignTwice adds the same signature twice. The statement is refused before signers are
+// TestThreat_OneCustodianCannotSignTwice adds the same signature twice. The statement is refused before signers are
 // counted.
-func TestThreatOneCustodianCannotSignTwice(t *testing.T) {
+func TestThreat_OneCustodianCannotSignTwice(t *testing.T) {
 	before := genesis(t, withBreakglass(), "carol", "dave")
 	p := signed(t, before.Next(withNewSteward(), 1_900_000_000), "c1")
 	p.Signatures = append(p.Signatures, p.Signatures[0])
@@ -105,14 +105,14 @@ func TestThreatOneCustodianCannotSignTwice(t *testing.T) {
 	}
 }
 
-func TestThreatCustodiansCannotStartADeployment(t *testing.T) {
+func TestThreat_CustodiansCannotStartADeployment(t *testing.T) {
 	if _, err := Genesis(signed(t, withBreakglass(), "c1", "c2", "c3")); !errors.Is(err, ErrUnsigned) {
 		t.Errorf("got %v", err)
 	}
 }
 
-// TestCustodiansRevisionCountsOnceAdopted also lets the new steward sign the next revision.
-func TestCustodiansRevisionCountsOnceAdopted(t *testing.T) {
+// TestRevisionSignedByCustodiansIsOnlyAnnouncedUntilItIsAdopted also lets the new steward sign the next revision.
+func TestRevisionSignedByCustodiansIsOnlyAnnouncedUntilItIsAdopted(t *testing.T) {
 	before := genesis(t, withBreakglass(), "carol", "dave")
 	p := signed(t, before.Next(withNewSteward(), 1_900_000_000), "c3", "c1")
 	_, err := before.Advance(p)
@@ -139,9 +139,9 @@ func TestCustodiansRevisionCountsOnceAdopted(t *testing.T) {
 	advance(t, after, withNewSteward(), "heidi")
 }
 
-// TestThreatFirstOfTwoRevisionsBySignersOfBothKindsStays shows revisions of one number by stewards and by custodians.
-// The first one that counted stays, and it is no fork, which would stop every host.
-func TestThreatFirstOfTwoRevisionsBySignersOfBothKindsStays(t *testing.T) {
+// TestThreat_FirstRevisionWinsIfStewardsAndCustodiansSignRivalOnes shows revisions of one number by stewards and by
+// custodians. The first one that counted stays, and it is no fork, which would stop every host.
+func TestThreat_FirstRevisionWinsIfStewardsAndCustodiansSignRivalOnes(t *testing.T) {
 	before := genesis(t, withBreakglass(), "carol", "dave")
 	custodians := signed(t, before.Next(withNewSteward(), 1_900_000_000), "c1", "c2")
 	others := signed(t, before.Next(withNewSteward(), 1_900_000_001), "c2", "c3")

@@ -45,7 +45,7 @@ func TestABlockerHasNoOtherRight(t *testing.T) {
 	}
 }
 
-func TestOnlyAddingABlockerWaitsForTheDelay(t *testing.T) {
+func TestAddingBlockerWaitsForPolicyDelayButRemovingDoesNot(t *testing.T) {
 	with := *brokertest.New(t, brokertest.WithBlocker).Chain.Current()
 	with.Stewards.Delay = 3600
 	without := with

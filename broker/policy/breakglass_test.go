@@ -31,7 +31,7 @@ func setCustodian(name CustodianName, key statement.Key) func(*Document) {
 	return changeBreakglass(func(b *Breakglass) { b.Custodians[name] = key })
 }
 
-func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
+func TestThreat_UnsafeBreakGlassSettingsAreRefused(t *testing.T) {
 	for what, test := range map[string]struct {
 		change func(*Document)
 		want   string
@@ -102,9 +102,9 @@ func addCustodians(b *Breakglass) {
 	}
 }
 
-// TestBreakglassNeedsVersion4 also checks that a policy without the section keeps its old version and bytes, which
-// older builds can read.
-func TestBreakglassNeedsVersion4(t *testing.T) {
+// TestPolicyUsesNewerFormatVersionOnlyIfItHasBreakGlassSettings also checks that a policy without the section keeps its
+// old version and bytes, which older builds can read.
+func TestPolicyUsesNewerFormatVersionOnlyIfItHasBreakGlassSettings(t *testing.T) {
 	for what, test := range map[string]struct {
 		change func(*Document)
 		want   int
@@ -135,7 +135,7 @@ func TestBreakglassNeedsVersion4(t *testing.T) {
 	}
 }
 
-func TestOneRecoveryKeyRequiresVersion6AndNoOtherCustodian(t *testing.T) {
+func TestOneKeyIsEnoughForBreakGlassOnlyIfThereIsOneCustodian(t *testing.T) {
 	doc := withBreakglass()
 	doc.V = 6
 	doc.Breakglass.Needed = 1

@@ -22,7 +22,7 @@ func withThreeStewards() Document {
 	return doc
 }
 
-func TestChainAdvances(t *testing.T) {
+func TestAddingRevisionExtendsPolicyHistoryWithoutMutatingOriginal(t *testing.T) {
 	first := genesis(t, withThreeStewards(), "carol", "dave")
 	doc := first.Next(withThreeStewards(), 1_900_000_000)
 	second, err := first.Advance(signed(t, doc, "frank", "carol"))
@@ -49,7 +49,7 @@ func TestChainAdvances(t *testing.T) {
 	}
 }
 
-func TestTwoBranchesOfOneChainNeverShareMemory(t *testing.T) {
+func TestTwoBranchesOfPolicyHistoryDoNotOverwriteEachOther(t *testing.T) {
 	c := genesis(t, withThreeStewards(), "carol", "dave")
 	left, err := c.Advance(signed(t, c.Next(withThreeStewards(), 1_900_000_000), "carol", "dave"))
 	if err != nil {
@@ -64,9 +64,9 @@ func TestTwoBranchesOfOneChainNeverShareMemory(t *testing.T) {
 	}
 }
 
-// TestThreatForgedRevisionsAreRefused shows a chain at revision 3 what compromised brokers or too few stewards could
+// TestThreat_ForgedRevisionsAreRefused shows a chain at revision 3 what compromised brokers or too few stewards could
 // produce.
-func TestThreatForgedRevisionsAreRefused(t *testing.T) {
+func TestThreat_ForgedRevisionsAreRefused(t *testing.T) {
 	one := genesis(t, withThreeStewards(), "carol", "dave")
 	two := advance(t, one, withThreeStewards(), "carol", "dave")
 	three := advance(t, two, withThreeStewards(), "carol", "frank")
@@ -118,7 +118,7 @@ func TestThreatForgedRevisionsAreRefused(t *testing.T) {
 	}
 }
 
-func TestForkCarriesBothProofs(t *testing.T) {
+func TestPolicyForkErrorContainsBothSignedRevisions(t *testing.T) {
 	one := genesis(t, withThreeStewards(), "carol", "dave")
 	mine := signed(t, one.Next(withThreeStewards(), 1_900_000_000), "carol", "dave")
 	theirs := signed(t, one.Next(withThreeStewards(), 1_950_000_000), "carol", "dave")
@@ -136,13 +136,13 @@ func TestForkCarriesBothProofs(t *testing.T) {
 	}
 }
 
-func TestAForkOrAWaitingRevisionIsNoOtherError(t *testing.T) {
+func TestForkedOrDelayedRevisionIsNotReportedAsAlreadyKnown(t *testing.T) {
 	if errors.Is(&Fork{}, ErrKnown) || errors.Is(&Announced{}, ErrKnown) {
 		t.Error("it counts as already known")
 	}
 }
 
-func TestGenesisRefuses(t *testing.T) {
+func TestFirstRevisionMustBeSignedByEnoughOfItsOwnStewards(t *testing.T) {
 	second := genesis(t, withThreeStewards(), "carol", "dave").Next(withThreeStewards(), 1_900_000_000)
 	for what, test := range map[string]struct {
 		proof statement.Proof
@@ -225,7 +225,7 @@ func TestParseAcceptsOnlyTheCanonicalEncoding(t *testing.T) {
 	}
 }
 
-func TestPlaceOfPolicyReferences(t *testing.T) {
+func TestRevisionIsRecognisedAsKnownNewerOrConflictingByNumberAndHash(t *testing.T) {
 	one := genesis(t, withThreeStewards(), "carol", "dave")
 	two := advance(t, one, withThreeStewards(), "carol", "dave")
 	other := genesis(t, example(), "dave")
@@ -253,7 +253,7 @@ func TestPlaceOfPolicyReferences(t *testing.T) {
 	}
 }
 
-func TestZeroChainDeniesEverything(t *testing.T) {
+func TestEmptyPolicyHistoryDeniesEverything(t *testing.T) {
 	var c Chain
 	d := c.Current()
 	if d.Eligible("alice", "root") || len(d.Approvers("root")) > 0 || len(d.CAKeys()) > 0 || d.Steward("dave") ||
@@ -285,7 +285,7 @@ func advance(t testing.TB, c Chain, doc Document, names ...string) Chain {
 	return next
 }
 
-func TestTheFormatCannotBeDowngraded(t *testing.T) {
+func TestPolicyFormatVersionCannotBeDowngraded(t *testing.T) {
 	chain := genesis(t, withEveryField(), "dave")
 	next := chain.Next(example(), christmas)
 	next.V = OldestVersion
@@ -294,7 +294,7 @@ func TestTheFormatCannotBeDowngraded(t *testing.T) {
 	}
 }
 
-func TestAChainRemembersEarlierRevisions(t *testing.T) {
+func TestPolicyHistoryRemembersWhoOwnedARemovedKey(t *testing.T) {
 	withIvan := example()
 	withIvan.People["ivan"] = person("ivan")
 	chain := genesis(t, withIvan, "dave")
@@ -312,7 +312,7 @@ func TestAChainRemembersEarlierRevisions(t *testing.T) {
 	}
 }
 
-func TestParseSaysWhereAPayloadIsWrong(t *testing.T) {
+func TestErrorForMalformedSignedPolicySaysWhereItIsWrong(t *testing.T) {
 	good := string(signed(t, example(), "dave").Payload)
 	for payload, want := range map[string]string{
 		`{"x":1,` + good[1:]: "unknown", "{ " + good[1:]: "at byte 1\n", good + " ": fmt.Sprintln("at byte", len(good)),

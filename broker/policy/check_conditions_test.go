@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestThreatUnsafeConditionsAreRefused has documents that only a program could produce. Mistakes that people can write
-// are in policyfile/testdata/bad.
-func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
+// TestThreat_UnsafeRoleConditionsAreRefused has documents that only a program could produce. Mistakes that people can
+// write are in policyfile/testdata/bad.
+func TestThreat_UnsafeRoleConditionsAreRefused(t *testing.T) {
 	for what, test := range map[string]struct {
 		change func(*Document)
 		want   string
@@ -144,9 +144,9 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 	}
 }
 
-// TestCheckQuorumAgreesWithBruteForce compares Check with a search through every way to fill a random quorum, for every
-// asker.
-func TestCheckQuorumAgreesWithBruteForce(t *testing.T) {
+// TestCheckThatEnoughApproversExistAgreesWithBruteForce compares Check with a search through every way to fill a random
+// quorum, for every asker.
+func TestCheckThatEnoughApproversExistAgreesWithBruteForce(t *testing.T) {
 	people := []Name{"alice", "bob", "carol", "dave", "erin", "frank"}
 	reachable := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -206,9 +206,9 @@ func canFill(d *Document, parts []Part, busy map[statement.Person]bool) bool {
 	return true
 }
 
-// TestThreatSlowOrAmbiguousTicketPatternsAreRefused has patterns that take long to match, or that depend on a build's
+// TestThreat_SlowOrAmbiguousTicketPatternsAreRefused has patterns that take long to match, or that depend on a build's
 // Unicode tables.
-func TestThreatSlowOrAmbiguousTicketPatternsAreRefused(t *testing.T) {
+func TestThreat_SlowOrAmbiguousTicketPatternsAreRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		pattern string
 		sound   bool

@@ -9,16 +9,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestExamplePasses(t *testing.T) {
+func TestExamplePolicyIsValid(t *testing.T) {
 	doc := example()
 	if err := doc.Check(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestThreatPolicyThatLocksPeopleOutIsRefused has documents that only a program could produce, in which nobody could
+// TestThreat_PolicyThatLocksUsersOutIsRefused has documents that only a program could produce, in which nobody could
 // act or a quorum is not what it seems. Mistakes that people can write are in policyfile/testdata/bad.
-func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
+func TestThreat_PolicyThatLocksUsersOutIsRefused(t *testing.T) {
 	for what, test := range map[string]struct {
 		change func(*Document)
 		want   string
@@ -129,7 +129,7 @@ func changingRole(name statement.RoleName, change func(*Role)) func(*Document) {
 	return func(d *Document) { changeRole(d, name, change) }
 }
 
-func TestBrokerAddress(t *testing.T) {
+func TestBrokerAddressMustBeCanonicalHostAndPort(t *testing.T) {
 	for address, want := range map[string]bool{
 		"b1:7443": true, "b1.example.org:1": true, "192.0.2.7:65535": true, "[2001:db8::3]:7443": true,
 		"": false, "b1": false, ":7443": false, "b1:": false, "b1:0": false, "b1:65536": false, "b1:07443": false,

@@ -13,9 +13,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestThreatSudoRuleInjection checks with sudo's own parser that each random command is one rule with exactly this
-// command.
-func TestThreatSudoRuleInjection(t *testing.T) {
+// TestThreat_CommandCannotInjectSudoersRules checks with sudo's own parser that each random command is one rule with
+// exactly this command.
+func TestThreat_CommandCannotInjectSudoersRules(t *testing.T) {
 	word := rapid.StringOfN(rapid.RuneFrom([]rune(argsAlpha)), 1, 12, -1)
 	step := rapid.StringOfN(rapid.RuneFrom([]rune(pathAlpha)), 1, 8, -1)
 	rapid.Check(t, func(t *rapid.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestParseCommandRefuses(t *testing.T) {
+func TestParseCommandRefusesUnsafeSudoCommands(t *testing.T) {
 	for what, text := range map[string]string{
 		"nothing":                   "",
 		"a relative path":           "bin/id",
@@ -60,7 +60,7 @@ func TestParseCommandRefuses(t *testing.T) {
 	}
 }
 
-func TestSudoersEscapes(t *testing.T) {
+func TestSpecialCharactersInCommandsAreEscapedForSudoers(t *testing.T) {
 	for text, want := range map[string]string{
 		"ALL":                                   "ALL",
 		"/usr/bin/id":                           `/usr/bin/id ""`,
@@ -78,7 +78,7 @@ func TestSudoersEscapes(t *testing.T) {
 	}
 }
 
-func TestOnlyAllCommandsAsRootRunAsAnyAccount(t *testing.T) {
+func TestSudoRuleCoversOtherAccountsOnlyIfItAllowsEveryCommandAsRoot(t *testing.T) {
 	for _, c := range []struct {
 		rule SudoRule
 		want bool

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestCommandsOnlyNeedsAnApproverAndGivesOnlyAccounts(t *testing.T) {
+func TestRoleLimitedToSingleCommandsMayGiveOnlyApprovedLogins(t *testing.T) {
 	const unread, unused = "nobody reads", "a command gets no"
 	for name, c := range map[string]struct {
 		change func(*Role)
@@ -47,7 +47,7 @@ func withCommandsOnly() Document {
 	return doc
 }
 
-func TestCommandsOnlyNeedsVersion8AndRules10(t *testing.T) {
+func TestOlderPolicyFormatCannotLimitARoleToSingleCommands(t *testing.T) {
 	doc := withCommandsOnly()
 	if v := doc.MinVersion(); v != 8 || RulesFor(v) != 10 || RulesFor(7) != 8 {
 		t.Errorf("got version %d and rules %d; version 7 needs rules %d", v, RulesFor(v), RulesFor(7))

@@ -41,7 +41,7 @@ func inRoot(change func(*Role)) func(*Document) {
 	return func(d *Document) { changeRole(d, "root", change) }
 }
 
-func TestARevisionThatOnlyRemovesDoesNotWait(t *testing.T) {
+func TestRevisionThatOnlyRemovesAccessSkipsDelay(t *testing.T) {
 	chain := genesis(t, withDelay(), "carol", "dave")
 	for what, change := range map[string]func(*Document){
 		"a renewal":        func(d *Document) { d.Expires += 1000 },
@@ -74,7 +74,7 @@ func TestARevisionThatOnlyRemovesDoesNotWait(t *testing.T) {
 	}
 }
 
-func TestThreatARemovalThatGivesPowerWaits(t *testing.T) {
+func TestThreat_RevisionThatWidensAccessByRemovingSomethingIsDelayed(t *testing.T) {
 	chain := genesis(t, withDelay(), "carol", "dave")
 	for what, change := range map[string]func(*Document){
 		"the steward who would object": func(d *Document) { d.Stewards.People = []statement.Person{"carol", "dave"} },
@@ -132,7 +132,7 @@ func TestThreatARemovalThatGivesPowerWaits(t *testing.T) {
 	}
 }
 
-func TestRemovingAUserWaitsWhereADirectoryUserCouldGetTheAccount(t *testing.T) {
+func TestUserRemovalIsDelayedIfSSOUserCouldInheritAccount(t *testing.T) {
 	doc := withDelay()
 	changeRole(&doc, "reports", func(r *Role) { r.OwnAccount = OwnAccountOpen })
 	next := withDelay()
@@ -143,7 +143,7 @@ func TestRemovingAUserWaitsWhereADirectoryUserCouldGetTheAccount(t *testing.T) {
 	}
 }
 
-func TestStewardsAndCustodiansTogetherDoNotWait(t *testing.T) {
+func TestRevisionSignedByStewardsAndCustodiansSkipsDelay(t *testing.T) {
 	chain := genesis(t, withDelay(), "carol", "dave")
 	for signers, want := range map[string]error{"carol dave c1 c2": nil, "carol dave c1": ErrAnnounced, "carol c1": ErrUnsigned} {
 		if _, err := chain.Advance(delayedAfter(t, chain, addMallory, signers)); !errors.Is(err, want) {
@@ -155,7 +155,7 @@ func TestStewardsAndCustodiansTogetherDoNotWait(t *testing.T) {
 	}
 }
 
-func TestCatchingUpLeavesTheStewardsDelayToTheBroker(t *testing.T) {
+func TestStewardsRevisionIsNotDelayedAgainWhenCatchingUp(t *testing.T) {
 	chain := genesis(t, withDelay(), "carol", "dave")
 	waiting := delayedAfter(t, chain, addMallory, "carol dave")
 	for _, p := range []statement.Proof{waiting, delayedAfter(t, chain, func(*Document) {}, "carol dave")} {
@@ -168,7 +168,7 @@ func TestCatchingUpLeavesTheStewardsDelayToTheBroker(t *testing.T) {
 	}
 }
 
-func TestOneStewardStopsWithoutMFA(t *testing.T) {
+func TestOneStewardCanCancelDelayedRevisionWithoutMFA(t *testing.T) {
 	doc := withDelay()
 	doc.Stewards.SecondFactor = SecurityKey
 	stop := doc
@@ -178,7 +178,7 @@ func TestOneStewardStopsWithoutMFA(t *testing.T) {
 	}
 }
 
-func TestADelayRequiresCustodians(t *testing.T) {
+func TestPolicyWithRevisionDelayRequiresCustodians(t *testing.T) {
 	doc := withDelay()
 	doc.Breakglass = nil
 	if _, err := Draft(doc); err == nil || !strings.Contains(err.Error(), "requires breakglass") {
@@ -186,7 +186,7 @@ func TestADelayRequiresCustodians(t *testing.T) {
 	}
 }
 
-func TestAStoppedOrOvertakenRevisionIsRefusedAndForksNothing(t *testing.T) {
+func TestCancelledOrSupersededRevisionIsRefusedWithoutFork(t *testing.T) {
 	chain := genesis(t, withDelay(), "carol", "dave")
 	waiting := delayedAfter(t, chain, addMallory, "carol dave")
 	stop := signed(t, chain.Stop(waiting.Hash()), "frank")
@@ -203,7 +203,7 @@ func TestAStoppedOrOvertakenRevisionIsRefusedAndForksNothing(t *testing.T) {
 	}
 }
 
-func TestThreatAStopChangesNothing(t *testing.T) {
+func TestThreat_RevisionThatCancelsAnotherCannotAlsoChangeThePolicy(t *testing.T) {
 	chain := genesis(t, withDelay(), "carol", "dave")
 	hash := statement.HashOf([]byte("waiting"))
 	for what, change := range map[string]func(*Document){
@@ -226,7 +226,7 @@ func TestThreatAStopChangesNothing(t *testing.T) {
 	}
 }
 
-func TestThreatAnUnverifiedSourceGivesNoWaitingRevisionAndNoFinalStop(t *testing.T) {
+func TestThreat_UnverifiedSourceCannotApplyOrCancelADelayedRevision(t *testing.T) {
 	chain := genesis(t, withDelay(), "carol", "dave")
 	waiting := delayedAfter(t, chain, addMallory, "carol dave")
 	stop := signed(t, chain.Stop(waiting.Hash()), "frank")
@@ -243,7 +243,7 @@ func TestThreatAnUnverifiedSourceGivesNoWaitingRevisionAndNoFinalStop(t *testing
 	}
 }
 
-func TestPinningAKeyThatMFAHasRuledOutWaits(t *testing.T) {
+func TestRevisionThatKeepsHostsEnrolledWithoutRequiredMFAIsDelayed(t *testing.T) {
 	doc := withDelay().Sorted()
 	doc.OperatorSecondFactor = SecurityKey
 	next := doc

@@ -39,5 +39,5 @@
 //  1. Raise Version. RulesFor must return an unreleased rules version for it, so raise event.Rules if that is released.
 //  2. Name the first release that reads it in firstRelease (cmd/pim-ssh/policyedit), in packaging/check-downgrade.sh, and in
 //     the table of versions in policy.yaml(5).
-//  3. Set one of its fields in TestTheTrialAcceptsTheNewestPolicyVersion (cmd/pim-brokerd).
+//  3. Set one of its fields in TestDevModeAcceptsNewestPolicyVersion (cmd/pim-brokerd).
 package policy

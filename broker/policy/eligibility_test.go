@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestWhichRequestsArePreapproved(t *testing.T) {
+func TestRequestIsPreapprovedOnlyWithinAssignedDatesAndHosts(t *testing.T) {
 	type hosts = []statement.HostName
 	named := statement.Request{Hosts: hosts{"db1"}}
 	byLabel := statement.Request{Labels: numbered(1)}
@@ -40,7 +40,7 @@ func TestWhichRequestsArePreapproved(t *testing.T) {
 	}
 }
 
-func TestOnlyKnownUsersApprove(t *testing.T) {
+func TestUnlistedUsersAndWorkloadIdentitiesCannotApprove(t *testing.T) {
 	d := withEverySection()
 	d.Groups["approvers"] = []statement.Person{"gwen", "stranger", "ci", "bob"} // not parsed, so not sorted
 	part := Part{1, []Name{"approvers"}}
@@ -62,7 +62,7 @@ func TestOnlyKnownUsersApprove(t *testing.T) {
 	}
 }
 
-func TestATicketMustMatchWhole(t *testing.T) {
+func TestTicketPatternMustMatchEntireTicket(t *testing.T) {
 	for pair, want := range map[[2]string]bool{
 		{"INC-[0-9]+", "INC-42"}: true, {"INC-[0-9]+", "INC-42x"}: false, {".*", ""}: false, {"(", "("}: false,
 		{"", ""}: true,
@@ -73,7 +73,7 @@ func TestATicketMustMatchWhole(t *testing.T) {
 	}
 }
 
-func TestASignatureShowsOnlyASecurityKey(t *testing.T) {
+func TestSignatureCountsAsMFAOnlyIfSecurityKeyWasTouched(t *testing.T) {
 	key := signtest.Public(signtest.SecurityEd25519("alice"))
 	if TOTP.ShownBy(statement.Signer{Key: key, Presence: true, Verified: true}) {
 		t.Error("a security key shows a TOTP code")

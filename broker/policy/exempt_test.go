@@ -9,7 +9,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-func TestParsePattern(t *testing.T) {
+func TestWildcardsInExemptSudoCommandsAreValidated(t *testing.T) {
 	for text, want := range map[string]struct {
 		refusal, warning string
 		onlyLastStar     bool
@@ -56,7 +56,7 @@ func FuzzParsePattern(f *testing.F) {
 
 const exemptKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl"
 
-func TestParseExemptKeyRefuses(t *testing.T) {
+func TestParseExemptKeyRefusesInvalidAccountKeyOrCommand(t *testing.T) {
 	for want, c := range map[string][4]string{
 		"account":        {"../x", exemptKey, "id"},
 		"custodians":     {"breakglass", exemptKey, "id"},
@@ -90,7 +90,7 @@ func FuzzParseExemptKey(f *testing.F) {
 	})
 }
 
-func TestLimitsOfExemptionsAndCommands(t *testing.T) {
+func TestExemptKeyOptionsAndCommandsHaveLengthLimits(t *testing.T) {
 	longest := strings.Repeat("a", maxKeyOption)
 	for from, want := range map[string]bool{"": true, longest: true, longest + "a": false} {
 		k, err := ParseExemptKey("backup", exemptKey, longest, from, false)
@@ -110,7 +110,7 @@ func TestLimitsOfExemptionsAndCommands(t *testing.T) {
 	}
 }
 
-func TestAnyCommandReplacesTheForcedCommand(t *testing.T) {
+func TestExemptKeyThatAllowsAnyCommandHasNoForcedCommand(t *testing.T) {
 	k, err := ParseExemptKey("backup", exemptKey, "", "", true)
 	if err != nil || k.AuthorizedKey() != "restrict,pty,port-forwarding "+exemptKey {
 		t.Errorf("got %q, %v", k.AuthorizedKey(), err)
@@ -120,7 +120,7 @@ func TestAnyCommandReplacesTheForcedCommand(t *testing.T) {
 	}
 }
 
-func TestWhichKeyTypesCanBeExempt(t *testing.T) {
+func TestExemptKeyMayBeRSAButNotCertificate(t *testing.T) {
 	certificate := &ssh.Certificate{Key: signer("backup").PublicKey(), CertType: ssh.UserCert}
 	if err := signtest.SignCertificate(certificate, signer("ca")); err != nil {
 		t.Fatal(err)

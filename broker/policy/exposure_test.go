@@ -25,7 +25,7 @@ func withDirectory(t *testing.T, edit func(*policy.Role, *policy.Document)) *pol
 	return &doc
 }
 
-func TestARoleThatAProviderOpensMustSaySo(t *testing.T) {
+func TestRoleMustExplicitlyTrustAProviderThatCouldObtainItAlone(t *testing.T) {
 	type names = []policy.Name
 	dba := names{"corp:dba"}
 	for name, one := range map[string]struct {
@@ -81,7 +81,7 @@ func TestARoleThatAProviderOpensMustSaySo(t *testing.T) {
 	}
 }
 
-func TestUnsoundSignInsAreRefused(t *testing.T) {
+func TestInvalidSSOSettingsAreRefused(t *testing.T) {
 	type role = policy.Role
 	type document = policy.Document
 	dba := []policy.Name{"corp:dba"}

@@ -27,7 +27,7 @@ func TestInvalidHostAddressesAreRefused(t *testing.T) {
 	}
 }
 
-func TestListedAddressesReplaceThoseOfTheEnrolment(t *testing.T) {
+func TestHostAddressesInPolicyOverrideEnrolledAddresses(t *testing.T) {
 	d := Document{HostAddresses: map[statement.HostName][]string{"db1": {"listed"}}}
 	for host, want := range map[statement.HostName]string{"db1": "listed", "db2": "enrolled"} {
 		if got := d.AddressesOf(host, []string{"enrolled"}); !slices.Equal(got, []string{want}) {

@@ -12,7 +12,7 @@ func labelled(tier string, hosts ...statement.HostName) HostLabels {
 	return HostLabels{Hosts: hosts, Labels: map[string]string{"tier": tier}}
 }
 
-func TestListedLabelsReplaceThoseOfTheEnrolment(t *testing.T) {
+func TestHostLabelsInPolicyOverrideEnrolledLabels(t *testing.T) {
 	doc := example()
 	doc.HostLabels = []HostLabels{labelled("web", "web2"), {Hosts: []statement.HostName{"bare"}}, labelled("web", "db1")}
 	doc.V = doc.MinVersion()
@@ -59,7 +59,7 @@ func TestInvalidHostLabelsAreRefused(t *testing.T) {
 }
 
 // policy.yaml(5) states these sizes.
-func TestAHostTakesThreeBytesMoreThanItsName(t *testing.T) {
+func TestEachLabelledHostAddsTheDocumentedNumberOfBytesToPolicy(t *testing.T) {
 	doc := example()
 	doc.HostLabels = []HostLabels{labelled("web", "first")}
 	before := doc.Size()

@@ -2,7 +2,7 @@ package policy
 
 import "testing"
 
-func TestHoursString(t *testing.T) {
+func TestWeeklyHoursAreFormattedAsDayAndTimeRanges(t *testing.T) {
 	const night, morning = 22 * 60, 6 * 60
 	var workdays, nights []Span
 	for d := range 5 {

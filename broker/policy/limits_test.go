@@ -61,7 +61,7 @@ func checkProblems(t *testing.T, cases map[string]problemCase) {
 	}
 }
 
-func TestLimitsOfUsersStewardsAndBrokers(t *testing.T) {
+func TestPolicyCheckEnforcesLimitsOnUsersStewardsAndBrokers(t *testing.T) {
 	bob := func(change func(*PersonEntry)) func(*Document) {
 		return func(d *Document) { changeAt(d.People, "bob", change) }
 	}
@@ -109,7 +109,7 @@ func TestLimitsOfUsersStewardsAndBrokers(t *testing.T) {
 	})
 }
 
-func TestLimitsOfPoolsAndRecordings(t *testing.T) {
+func TestPolicyCheckEnforcesLimitsOnPoolsAndRecordings(t *testing.T) {
 	web := func(change func(*Pool)) func(*Document) {
 		return func(d *Document) { changeAt(d.Pools, "web", change) }
 	}
@@ -143,7 +143,7 @@ func TestLimitsOfPoolsAndRecordings(t *testing.T) {
 	})
 }
 
-func TestLimitsOfIdentityProviders(t *testing.T) {
+func TestPolicyCheckEnforcesLimitsOnIdentityProviders(t *testing.T) {
 	corp := func(change func(*Issuer)) func(*Document) {
 		return func(d *Document) { changeAt(d.Issuers, "corp", change) }
 	}
@@ -198,7 +198,7 @@ func TestLimitsOfIdentityProviders(t *testing.T) {
 	})
 }
 
-func TestLimitsOfRoles(t *testing.T) {
+func TestPolicyCheckEnforcesLimitsOnRoles(t *testing.T) {
 	root := func(change func(*Role)) func(*Document) { return changingRole("root", change) }
 	grace := func(s statement.Seconds) func(*Document) {
 		return root(func(r *Role) { r.Offline = Offline{OfflineGrace, s} })
@@ -249,7 +249,7 @@ func TestLimitsOfRoles(t *testing.T) {
 	})
 }
 
-func TestLimitOfEligibilitiesWithDates(t *testing.T) {
+func TestPolicyCheckLimitsNumberOfDatedEligibilities(t *testing.T) {
 	dated := func(count statement.Time) func(*Document) {
 		return changingRole("web-deploy", func(r *Role) {
 			for i := range count {
@@ -285,7 +285,7 @@ func TestAMistakeInAQuorumIsReportedOnce(t *testing.T) {
 	})
 }
 
-func TestWhatAnAdminRoleMayHave(t *testing.T) {
+func TestAdminRoleRefusesSettingsThatDoNotApplyToIt(t *testing.T) {
 	operator := func(change func(*Role)) func(*Document) { return changingRole("operator", change) }
 	fromChristmas := []Eligibility{{Who: "erin", From: christmas}}
 	checkProblems(t, map[string]problemCase{
@@ -310,7 +310,7 @@ func TestWhatAnAdminRoleMayHave(t *testing.T) {
 	})
 }
 
-func TestWhatARoleForCommandsMayHave(t *testing.T) {
+func TestRoleLimitedToSingleCommandsMustRequireApproval(t *testing.T) {
 	commands := func(change func(*Role)) func(*Document) { return changingRole("commands", change) }
 	checkProblems(t, map[string]problemCase{
 		"no approval":    {commands(func(r *Role) { r.Approvals, r.PlainKey = Approvals{None: true}, true }), "as good as a shell"},
@@ -326,7 +326,7 @@ func TestWhatARoleForCommandsMayHave(t *testing.T) {
 }
 
 // The role reports is for the SSO group corp:analysts, whose members have no own accounts.
-func TestWhatARoleForSSOUsersMayHave(t *testing.T) {
+func TestRoleForSSOUsersRefusesSettingsTheyCannotUse(t *testing.T) {
 	reports := func(change func(*Role)) func(*Document) { return changingRole("reports", change) }
 	withGroup := reports(func(r *Role) {
 		r.Groups = []UnixGroup{"adm"}
@@ -366,7 +366,7 @@ func TestWhatARoleForSSOUsersMayHave(t *testing.T) {
 	})
 }
 
-func TestLimitsOfGroupNamesAndSelectors(t *testing.T) {
+func TestPolicyCheckRefusesLongGroupNameAndMixedHostSelector(t *testing.T) {
 	group := func(length int) func(*Document) {
 		return func(d *Document) { d.Groups[GroupName(strings.Repeat("g", length))] = []statement.Person{"bob"} }
 	}

@@ -17,8 +17,9 @@ func parseTime(t *testing.T, text string) statement.Time {
 	return statement.TimeOf(moment)
 }
 
-// TestHoursInTheirTimeZone knows what a clock in Berlin shows, on the days on which it is changed too.
-func TestHoursInTheirTimeZone(t *testing.T) {
+// TestRoleHoursFollowTimeZoneAndDaylightSaving knows what a clock in Berlin shows, on the days on which it is changed
+// too.
+func TestRoleHoursFollowTimeZoneAndDaylightSaving(t *testing.T) {
 	// Monday and Friday
 	office := []Span{{From: 8 * 60, Until: 18 * 60}, {From: (4*24 + 8) * 60, Until: (4*24 + 18) * 60}}
 	// Sunday, 02:00 to 03:00

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestSelectorSelects(t *testing.T) {
+func TestHostSelectorMatchesOnlyExactNamesOrAllLabels(t *testing.T) {
 	db := map[string]string{"tier": "db", "site": "zrh"}
 	for what, test := range map[string]struct {
 		selector Selector
@@ -44,7 +44,7 @@ func TestSelectorSelects(t *testing.T) {
 	}
 }
 
-func TestMembersApproversAndOffices(t *testing.T) {
+func TestPolicyLookupsFindGroupMembersApproversAdminsAndKeyOwners(t *testing.T) {
 	doc := example()
 	got := map[string]any{
 		"members":              doc.Members([]Name{"bob", "approvers", "alice", "nobody"}),
@@ -84,7 +84,7 @@ func TestMembersApproversAndOffices(t *testing.T) {
 	}
 }
 
-func TestWhichSelectorsMayOverlap(t *testing.T) {
+func TestOverlapCheckDetectsSelectorsThatCouldMatchSameHost(t *testing.T) {
 	db2 := Selector{Names: []statement.HostName{"db2"}}
 	anyHost := Selector{Any: true}
 	label := func(name, value string) Selector { return Selector{Labels: map[string]string{name: value}} }
@@ -101,7 +101,7 @@ func TestWhichSelectorsMayOverlap(t *testing.T) {
 	}
 }
 
-func TestARoleGivesTheAccountsThatItRunsCommandsAs(t *testing.T) {
+func TestRolesThatGiveAnAccountIncludeThoseThatGiveItThroughSudo(t *testing.T) {
 	d := example()
 	for account, want := range map[statement.Account][]statement.RoleName{"root": {"db-admin", "root"}, "nobody": nil} {
 		if got := d.RolesGiving(account, Selector{Any: true}); !slices.Equal(got, want) {

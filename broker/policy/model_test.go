@@ -23,9 +23,9 @@ type revision struct {
 	stewards  []statement.Person
 }
 
-// TestChainAgreesWithNaiveModel offers random revisions to a chain: valid ones, and ones with a wrong number, previous
-// hash or signers.
-func TestChainAgreesWithNaiveModel(t *testing.T) {
+// TestPolicyHistoryAcceptsSameRevisionsAsNaiveModel offers random revisions to a chain: valid ones, and ones with a
+// wrong number, previous hash or signers.
+func TestPolicyHistoryAcceptsSameRevisionsAsNaiveModel(t *testing.T) {
 	outcomes := map[error]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		first := drawStewards(t, 0)

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestProblemsOfOwnAccounts(t *testing.T) {
+func TestInvalidSettingsForPersonalAccountsAreRefused(t *testing.T) {
 	for want, edit := range map[string]func(*Document){
 		"": func(d *Document) { // it may be all that a role gives
 			changeRole(d, "web-deploy", func(r *Role) {

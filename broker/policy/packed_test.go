@@ -28,7 +28,7 @@ func withJoiners(t testing.TB, revisions int) (c Chain, proofs []statement.Proof
 	return c, proofs
 }
 
-func TestEveryRevisionComesBackAsItWasSigned(t *testing.T) {
+func TestDeltaCompressedRevisionsRoundTripToSignedBytes(t *testing.T) {
 	c, proofs := withJoiners(t, deltaRadix*deltaRadix+deltaRadix+2)
 	sent, errSent := Verify(c.Packed(0))
 	before := statement.Verifications()
@@ -55,14 +55,14 @@ func TestEveryRevisionComesBackAsItWasSigned(t *testing.T) {
 }
 
 // Brokers of different builds compare these bytes. If this fails, savedHeader needs a new number and a migration.
-func TestTheSavedFormDoesNotChange(t *testing.T) {
+func TestSavedPolicyHistoryEncodingNeverChanges(t *testing.T) {
 	c, _ := withJoiners(t, 40)
 	if got := statement.HashOf(Save(c)).String(); got != "d57c383beaee0a3e1c9d636f55b6aa038311bbacc6d1be7774a142a269e82fe8" {
 		t.Errorf("the hash is %s", got)
 	}
 }
 
-func TestThreatAnAlteredDeltaGivesNoOtherPolicy(t *testing.T) {
+func TestThreat_AlteredCompressedRevisionCannotYieldADifferentPolicy(t *testing.T) {
 	c, _ := withJoiners(t, 3)
 	honest := c.Packed(2)[0]
 	for i := range honest.Payload {
@@ -78,7 +78,7 @@ func TestThreatAnAlteredDeltaGivesNoOtherPolicy(t *testing.T) {
 	}
 }
 
-func TestThreatPackedRollbacksGapsAndForksAreNoticed(t *testing.T) {
+func TestThreat_RollbacksGapsAndForksAreDetectedInCompressedHistory(t *testing.T) {
 	c, _ := withJoiners(t, 4)
 	rival := advance(t, c.Until(2), example(), "dave")
 	if _, err := c.Extend(rival.Packed(0), Chain.Advance); !errors.Is(err, ErrFork) {
@@ -95,7 +95,7 @@ func TestThreatPackedRollbacksGapsAndForksAreNoticed(t *testing.T) {
 	}
 }
 
-func TestThreatEarlierVerificationHidesNoBadSignature(t *testing.T) {
+func TestThreat_VerificationCacheDoesNotHideBadSignature(t *testing.T) {
 	c, whole := withJoiners(t, 3)
 	for _, proofs := range [][]statement.Proof{whole, c.Packed(0)} {
 		if _, err := Verify(proofs); err != nil {
@@ -108,7 +108,7 @@ func TestThreatEarlierVerificationHidesNoBadSignature(t *testing.T) {
 	}
 }
 
-func TestThreatAnotherProgramsResultsAreNotBelieved(t *testing.T) {
+func TestThreat_VerifyingSavedHistoryDoesNotTrustItsStoredResults(t *testing.T) {
 	c, _ := withJoiners(t, 3)
 	lie := *c.links[1]
 	lie.changed = nil
@@ -137,21 +137,21 @@ func TestADamagedSavedHistoryDoesNotLoad(t *testing.T) {
 	}
 }
 
-func TestADeltaCannotExpandPastThePolicyLimit(t *testing.T) {
+func TestCompressedRevisionCannotExpandPastThePolicySizeLimit(t *testing.T) {
 	copyAll := []byte{0, 0, 0, 0, 0, 0, 1, 0, 0}
 	if _, err := applyDelta(nil, make([]byte, 1<<16), bytes.Repeat(copyAll, 17)); err == nil {
 		t.Error("it gave more than 1 MiB")
 	}
 }
 
-func TestADeltaCanExpandToExactlyThePolicyLimit(t *testing.T) {
+func TestCompressedRevisionCanExpandToExactlyThePolicySizeLimit(t *testing.T) {
 	c := withPaddedRevisions(2)
 	if got := len(c.Proof(2).Payload); got != statement.MaxPolicy {
 		t.Errorf("it expands to %d bytes", got)
 	}
 }
 
-func TestAMalformedDeltaIsRefused(t *testing.T) {
+func TestMalformedCompressedRevisionIsRefused(t *testing.T) {
 	c, _ := withJoiners(t, 1)
 	for name, steps := range map[string][]byte{
 		"the added bytes are missing":   {0, 0, 99, 0, 0, 0, 0, 0, 0},
@@ -167,7 +167,7 @@ func TestAMalformedDeltaIsRefused(t *testing.T) {
 	}
 }
 
-func TestADeltaCopiesItsBaseFromTheFirstByteToTheLast(t *testing.T) {
+func TestCompressedRevisionDoesNotRepeatTextOfThePreviousOne(t *testing.T) {
 	base := bytes.Repeat([]byte("a"), deltaBlock)
 	payload := append([]byte("b"), base...)
 	if delta := makeDelta(2, base, payload); bytes.Contains(delta, []byte("a")) {
@@ -175,7 +175,7 @@ func TestADeltaCopiesItsBaseFromTheFirstByteToTheLast(t *testing.T) {
 	}
 }
 
-func TestARevisionThatSharesNothingWithItsBaseIsStoredWhole(t *testing.T) {
+func TestRevisionThatSharesNothingWithThePreviousOneIsStoredWhole(t *testing.T) {
 	c := withPayloads("first", "second")
 	for _, p := range []statement.Proof{c.Packed(1)[0], c.Proof(2)} {
 		if string(p.Payload) != "second" {
@@ -184,7 +184,7 @@ func TestARevisionThatSharesNothingWithItsBaseIsStoredWhole(t *testing.T) {
 	}
 }
 
-func TestAChainRecognizesItsRevisionsInBothForms(t *testing.T) {
+func TestPolicyHistoryRecognisesARevisionWhetherCompressedOrNot(t *testing.T) {
 	c, proofs := withJoiners(t, 2)
 	packed := c.Packed(1)[0]
 	for form, p := range map[string]statement.Proof{"whole": proofs[1], "packed": packed} {
@@ -200,7 +200,7 @@ func TestAChainRecognizesItsRevisionsInBothForms(t *testing.T) {
 	}
 }
 
-func TestVerifySaysWhatIsWrongWithAHistory(t *testing.T) {
+func TestErrorForInvalidPolicyHistorySaysWhatIsWrong(t *testing.T) {
 	_, proofs := withJoiners(t, 3)
 	altered := proofs[1]
 	altered.Payload = bytes.ReplaceAll(altered.Payload, []byte("joiner"), []byte("joined"))
@@ -220,7 +220,7 @@ func TestVerifySaysWhatIsWrongWithAHistory(t *testing.T) {
 	}
 }
 
-func TestOnlyAHistoryOfMoreThan6MiBIsExportedPacked(t *testing.T) {
+func TestPolicyHistoryIsExportedCompressedOnlyAbove6MiB(t *testing.T) {
 	c := withPaddedRevisions(7)
 	for revisions, want := range map[uint64]bool{6: false, 7: true} {
 		second := c.Until(revisions).Export()[1]

@@ -19,7 +19,7 @@ func setPasskeys(d *Document, person statement.Person, keys ...statement.Key) {
 	d.People[person] = entry
 }
 
-func TestPageIsAnOriginAsBrowsersWriteIt(t *testing.T) {
+func TestMobileApprovalServerURLMustBeCanonicalHTTPSOrigin(t *testing.T) {
 	for written, host := range map[string]string{
 		"https://approve.corp.example": "approve.corp.example", "https://localhost:8443": "localhost",
 		"": "", "approve.example": "", "http://approve.example": "", "https://Approve.example": "",
@@ -33,7 +33,7 @@ func TestPageIsAnOriginAsBrowsersWriteIt(t *testing.T) {
 	}
 }
 
-func TestCheckOfPasskeys(t *testing.T) {
+func TestInvalidPasskeySettingsAreRefused(t *testing.T) {
 	role := func(change func(*Role)) func(*Document) {
 		return func(d *Document) { changeRole(d, "phoned", change) }
 	}

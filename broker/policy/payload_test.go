@@ -56,7 +56,7 @@ func TestParseParsesEachKeyOnce(t *testing.T) {
 	}
 }
 
-func TestParseRefusesWhatIsNotAUsersKey(t *testing.T) {
+func TestParseRefusesMalformedUserKeys(t *testing.T) {
 	doc := example()
 	doc.People["joiner"] = PersonEntry{Keys: []statement.Key{numberedKey(1)}, Account: "joiner"}
 	valid := fmt.Appendf(nil, "%q", numberedKey(1))

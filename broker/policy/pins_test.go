@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestUnsoundPinsAreRefused(t *testing.T) {
+func TestInvalidListOfHostsKeptFromFormerOperatorIsRefused(t *testing.T) {
 	pin := PinOf(statement.Proof{Payload: []byte("enrolment")})
 	for want, c := range map[string]struct {
 		version int

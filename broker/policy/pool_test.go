@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAPoolHasOnlyItsNamesAndAddresses(t *testing.T) {
+func TestPoolMatchesOnlyItsNamePatternAndNetworks(t *testing.T) {
 	pool := Pool{Names: "web-*.example", Networks: []string{"10.0.0.0/8"}, Labels: numbered(1)}
 	d := Document{Pools: map[statement.PoolName]Pool{"web": pool}}
 	for name, want := range map[string]bool{
@@ -28,7 +28,7 @@ func TestAPoolHasOnlyItsNamesAndAddresses(t *testing.T) {
 	}
 }
 
-func TestAnInstanceIDCannotGiveANameOutsideThePool(t *testing.T) {
+func TestCloudInstanceIDCannotProduceAHostNameOutsideThePool(t *testing.T) {
 	if name, ok := NamePattern("web-*").With("1.example.org"); ok {
 		t.Errorf("%s was accepted", name)
 	}

@@ -16,7 +16,7 @@ func TestAFallbackApproverDecidesOnlyAfterTheWait(t *testing.T) {
 	}
 }
 
-func TestOnlyApprovalsNoneGivesAnEmptyQuorum(t *testing.T) {
+func TestRoleNeedsNoApprovalOnlyIfItSaysSoExplicitly(t *testing.T) {
 	for want, approvals := range map[int]Approvals{0: {None: true}, 1: {}, 2: {Count: 2}} {
 		role := Role{Approvals: approvals}
 		if got := Slots(role.ReviewQuorum()); got != want {
@@ -25,7 +25,7 @@ func TestOnlyApprovalsNoneGivesAnEmptyQuorum(t *testing.T) {
 	}
 }
 
-func TestFillCountsOnlyTheApprovalsThatWereGiven(t *testing.T) {
+func TestOneApprovalCountsOnceTowardAQuorumOfTwo(t *testing.T) {
 	fits := func(statement.Person, Part) bool { return true }
 	got := Fill([]Part{{Count: 2}}, []statement.Person{"bob"}, fits)
 	if !slices.Equal(got, []int{1}) {

@@ -123,9 +123,9 @@ func drawRole(t *rapid.T, names []Name) Role {
 
 func rarely(t *rapid.T, what string) bool { return rapid.IntRange(0, 19).Draw(t, what) == 13 }
 
-// TestRandomDocumentsSurviveDrafting parses each draft, compares it with the document, and drafts it again to the same
-// bytes.
-func TestRandomDocumentsSurviveDrafting(t *testing.T) {
+// TestRandomPoliciesRoundTripThroughEncodeAndParse parses each draft, compares it with the document, and drafts it
+// again to the same bytes.
+func TestRandomPoliciesRoundTripThroughEncodeAndParse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		doc := drawDocument(t)
 		payload, err := Draft(doc)
@@ -150,9 +150,9 @@ func TestRandomDocumentsSurviveDrafting(t *testing.T) {
 	})
 }
 
-// TestRandomDocumentsNeverLockPeopleOut checks every document that passes Check against a second, simple version of the
-// rules.
-func TestRandomDocumentsNeverLockPeopleOut(t *testing.T) {
+// TestRandomValidPoliciesNeverLockUsersOut checks every document that passes Check against a second, simple version of
+// the rules.
+func TestRandomValidPoliciesNeverLockUsersOut(t *testing.T) {
 	accepted := 0
 	rapid.Check(t, func(t *rapid.T) {
 		doc := drawDocument(t)

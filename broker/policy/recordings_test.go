@@ -9,7 +9,7 @@ import (
 
 const recipient Recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 
-func TestProblemsOfRecordings(t *testing.T) {
+func TestInvalidRecordingSettingsAreRefused(t *testing.T) {
 	for want, edit := range map[string]func(*Document){
 		"":                                    func(d *Document) { d.Recordings.Keep = MaxKeep },
 		"nobody could decrypt the recordings": func(d *Document) { d.Recordings = nil },

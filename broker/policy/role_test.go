@@ -12,8 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestFixtureHasEveryField fails if withEveryField lacks a field of Role, so that the tests below cover new fields.
-func TestFixtureHasEveryField(t *testing.T) {
+// TestPolicyFixtureSetsEveryRoleField fails if withEveryField lacks a field of Role, so that the tests below cover new
+// fields.
+func TestPolicyFixtureSetsEveryRoleField(t *testing.T) {
 	d := withEveryField()
 	if err := d.Check(); err != nil {
 		t.Fatal(err)
@@ -34,9 +35,9 @@ func TestFixtureHasEveryField(t *testing.T) {
 	}
 }
 
-// TestEachLaterFieldNeedsItsVersion fails if a field that is not of the oldest version has no row in roleFields: a
-// document would claim a version whose readers do not know the field.
-func TestEachLaterFieldNeedsItsVersion(t *testing.T) {
+// TestEachNewerRoleFieldRequiresItsPolicyFormatVersion fails if a field that is not of the oldest version has no row in
+// roleFields: a document would claim a version whose readers do not know the field.
+func TestEachNewerRoleFieldRequiresItsPolicyFormatVersion(t *testing.T) {
 	released := map[string]int{"Groups": 3, "RootEquivalent": 3, "Permit": 4, "OnFinding": 4, "OnAlert": 4, "Review": 4}
 	for _, name := range strings.Fields("Hosts Accounts Sudo Eligible Approvals Longest Default Pending Offline Dated Active And Fallback Factors ReasonLeast ApproverReason Ticket Budget Emergency PlainKey Hours Networks Hook") {
 		released[name] = 2
@@ -61,8 +62,9 @@ func TestEachLaterFieldNeedsItsVersion(t *testing.T) {
 	}
 }
 
-// TestSortedSortsACopyOfEveryList gives each list of each role, however deep, two members in the wrong order.
-func TestSortedSortsACopyOfEveryList(t *testing.T) {
+// TestSortingAPolicySortsEveryListWithoutChangingTheOriginal gives each list of each role, however deep, two members in
+// the wrong order.
+func TestSortingAPolicySortsEveryListWithoutChangingTheOriginal(t *testing.T) {
 	reversed := func() Document {
 		doc := withEveryField()
 		for name := range doc.Roles {

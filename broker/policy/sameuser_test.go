@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestMayBeSameUser(t *testing.T) {
+func TestListedAndSSONamesThatMayBelongToOneUserAreRecognised(t *testing.T) {
 	doc := policy.Document{Issuers: map[statement.IssuerName]policy.Issuer{"corp": {}, "partner": {}},
 		Machines: map[statement.Person]policy.Machine{"deploy": {}},
 		People: map[statement.Person]policy.PersonEntry{
@@ -40,7 +40,7 @@ func TestMayBeSameUser(t *testing.T) {
 	}
 }
 
-func TestAccountIsTaken(t *testing.T) {
+func TestAccountNamedInPolicyCountsAsTakenRegardlessOfCase(t *testing.T) {
 	doc := policy.Document{Issuers: map[statement.IssuerName]policy.Issuer{"corp": {}},
 		People: map[statement.Person]policy.PersonEntry{"bob": {Account: "Robert"}, "hr-hook": {}}}
 	for account, want := range map[statement.Account]bool{"root": true, "ROBERT": true, "zoe": false, "": false} {
@@ -50,7 +50,7 @@ func TestAccountIsTaken(t *testing.T) {
 	}
 }
 
-func TestOnlySSOUsersHaveNamesakes(t *testing.T) {
+func TestSearchForUsersWithSameNameFindsNoneForNonSSOUser(t *testing.T) {
 	doc := policy.Document{V: policy.SSOVersion}
 	if got := doc.Namesakes("bob"); got != nil {
 		t.Errorf("got %v", got)

@@ -78,7 +78,7 @@ func TestReadingAnOldRevisionThatChangedInMemoryPanics(t *testing.T) {
 	c.At(1)
 }
 
-func TestOnlyAFewLargeRevisionsStayDecoded(t *testing.T) {
+func TestCacheOfDecodedRevisionsKeepsOnlyAFewLargeOnes(t *testing.T) {
 	for _, l := range withPaddedRevisions(decodedRevisions + 1).links {
 		l.document()
 	}

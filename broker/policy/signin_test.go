@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOnlyUsersOfOneProviderShareASubject(t *testing.T) {
+func TestSameSubjectIsADifferentUserAtAnotherProviderOrAsAWorkload(t *testing.T) {
 	user := &SignIn{Issuer: "corp", Subject: "17"}
 	job := &SignIn{Issuer: "corp", Subject: "17", Machine: true}
 	if user.SameSubject(job) || job.SameSubject(user) || user.SameSubject(&SignIn{Issuer: "other", Subject: "17"}) {
@@ -16,7 +16,7 @@ func TestOnlyUsersOfOneProviderShareASubject(t *testing.T) {
 	}
 }
 
-func TestASignInSpeaksOnlyForItsUserAndGroups(t *testing.T) {
+func TestSSOLoginGivesEligibilityOnlyToItsUserAndGroups(t *testing.T) {
 	d := withEverySection()
 	zoe := &SignIn{Person: "zoe@corp", Groups: []Name{"corp:analysts"}}
 	if view := d.As(zoe); !view.Eligible("zoe@corp", "reports") || view.Eligible("alice", "reports") {
@@ -28,7 +28,7 @@ func TestASignInSpeaksOnlyForItsUserAndGroups(t *testing.T) {
 }
 
 // Check reports such a policy, and its messages must not depend on the order of a map.
-func TestASharedKeyOrSubjectBelongsToTheFirstName(t *testing.T) {
+func TestDuplicateKeyOrSubjectResolvesToAlphabeticallyFirstUser(t *testing.T) {
 	d := withEverySection()
 	for name := range d.People {
 		d.People[name] = PersonEntry{Keys: keys("shared"), Subjects: map[statement.IssuerName]string{"corp": "17"}}
@@ -50,7 +50,7 @@ func TestOnlyAnAccountClaimGivesSSOUsersAccounts(t *testing.T) {
 	}
 }
 
-func TestWhatACompromisedProviderCanDoToARole(t *testing.T) {
+func TestRiskReportForRoleSaysWhatACompromisedProviderCouldDo(t *testing.T) {
 	group := []Name{"corp:dba"}
 	bob := []Name{"bob"}
 	for name, c := range map[string]struct {
@@ -73,7 +73,7 @@ func TestWhatACompromisedProviderCanDoToARole(t *testing.T) {
 	}
 }
 
-func TestMFADoesNotDependOnAProviderThatCannotShowIt(t *testing.T) {
+func TestProviderWithoutMFASupportIsNotReportedAsARiskToRolesMFA(t *testing.T) {
 	d := withEveryField()
 	changeRole(&d, "root", func(r *Role) { r.Factors.Ask = SignInFactor })
 	if got := d.Exposure("root"); len(got) != 0 {
@@ -97,14 +97,14 @@ func TestTheSubjectIdentifiesAnSSOUser(t *testing.T) {
 	}
 }
 
-func TestAmongReturnsNilWithoutAnSSOLogin(t *testing.T) {
+func TestFilteringGroupsOfNilSSOLoginReturnsNil(t *testing.T) {
 	var none *SignIn
 	if got := none.Among([]Name{"corp:dba"}); got != nil {
 		t.Errorf("got %+v", got)
 	}
 }
 
-func TestThreatAProviderCannotImpersonateAStewardOrAnOperator(t *testing.T) {
+func TestThreat_AProviderCannotImpersonateAStewardOrAnOperator(t *testing.T) {
 	c := genesis(t, example(), "dave")
 	for _, isListed := range []bool{true, false} {
 		view := c.As(&SignIn{Person: "dave", Listed: isListed}).Current()

@@ -19,7 +19,7 @@ func withSudoFrom() Document {
 	return d
 }
 
-func TestSudoFromIsChecked(t *testing.T) {
+func TestInvalidSettingsForSudoFromASharedAccountAreRefused(t *testing.T) {
 	role := func(change func(*Role)) func(*Document) {
 		return func(d *Document) { changeRole(d, "web-deploy", change) }
 	}
@@ -57,7 +57,7 @@ func TestSudoFromIsChecked(t *testing.T) {
 	}
 }
 
-func TestVersionOfReadsOnlyTheBeginning(t *testing.T) {
+func TestPolicyVersionIsReadOnlyFromStartOfPayload(t *testing.T) {
 	for payload, want := range map[string]int{`{"v":5,"kind"`: 5, `{"v":17,`: 17, `{"kind":"policy","v":5}`: 0, "": 0} {
 		if got := VersionOf([]byte(payload)); got != want {
 			t.Errorf("%s: %d, want %d", payload, got, want)

@@ -22,7 +22,7 @@ func withReturningUser(t *testing.T) Chain {
 	return advance(t, c, withIvan, "dave")
 }
 
-func TestAUserIsListedSinceTheyWereLastAdded(t *testing.T) {
+func TestPolicyHistoryFindsTheRevisionThatLastAddedAUser(t *testing.T) {
 	c := withReturningUser(t)
 	for newest, want := range map[uint64]uint64{1: 0, 2: 2, 3: 0, 4: 4, 5: 4} {
 		if got := c.Until(newest).ListedSince("ivan"); got != want {
@@ -37,14 +37,14 @@ func TestAUserIsListedSinceTheyWereLastAdded(t *testing.T) {
 	}
 }
 
-func TestAChangeOfAGroupDoesNotConcernItsOtherMembers(t *testing.T) {
+func TestChangingOneGroupMemberIsNotTrackedAsAChangeToTheOthers(t *testing.T) {
 	got := withReturningUser(t).Spans(2, TopicUser("alice"))
 	if want := []RevisionSpan{{2, 5}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
-func TestRemovingAllLabelsOfAHostIsAChange(t *testing.T) {
+func TestRemovingAllLabelsOfAHostIsTrackedAsAChangeToThatHost(t *testing.T) {
 	doc := example()
 	doc.HostLabels = []HostLabels{{Hosts: []statement.HostName{"db1"}}}
 	c := advance(t, genesis(t, example(), "dave"), doc, "dave")
@@ -53,7 +53,7 @@ func TestRemovingAllLabelsOfAHostIsAChange(t *testing.T) {
 	}
 }
 
-func TestVersionsYieldsEachVersionOnceFromNewestToOldest(t *testing.T) {
+func TestEachVersionOfAPolicySettingIsListedOnceNewestFirst(t *testing.T) {
 	chain := withReturningUser(t)
 	for name, c := range map[string]struct {
 		from, stopAt uint64

@@ -7,7 +7,7 @@ import (
 )
 
 // A revision is signed in its MinVersion, so that must never change for a released feature.
-func TestMinVersionOfEachTopLevelKey(t *testing.T) {
+func TestEachTopLevelPolicyKeyKeepsItsMinimumFormatVersion(t *testing.T) {
 	one := map[CustodianName]statement.Key{"c1": key("c1")}
 	for want, changes := range map[int]map[string]func(*Document){
 		2: {"nothing": func(*Document) {}},

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestMFAOfAdminsIsReadWrittenAndCompared(t *testing.T) {
+func TestAdminsMFASettingIsParsedWrittenAndShownInPolicyDiff(t *testing.T) {
 	example := string(content(t, "../../packaging/examples/policy.yaml"))
 	read := func(word string) policy.Document {
 		t.Helper()

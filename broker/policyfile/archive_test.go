@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestArchiveKeepsNinetyDaysUnlessToldOtherwise(t *testing.T) {
+func TestEventsAreKeptFor90DaysByDefaultBeforeArchiving(t *testing.T) {
 	smallest, err := os.ReadFile("testdata/good/smallest.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestArchiveKeepsNinetyDaysUnlessToldOtherwise(t *testing.T) {
 	}
 }
 
-func TestDifferenceOfArchive(t *testing.T) {
+func TestPolicyDiffDescribesArchiveChanges(t *testing.T) {
 	const at = "s3://corp-audit/pim-ssh"
 	for want, change := range map[string]func(before, after *policy.Document){
 		"a single operator can make brokers delete events older than 180d; they then exist only in the archive " + at: func(d, _ *policy.Document) {

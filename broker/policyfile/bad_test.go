@@ -31,7 +31,7 @@ var badTables = []badTable{
 	{"testdata/bad/whole.txt", os.DevNull},
 }
 
-func TestBasesOfBadPoliciesAreValid(t *testing.T) {
+func TestBadPolicyFixturesStartFromValidPolicies(t *testing.T) {
 	for _, file := range cases(t, "testdata/bad/*.yaml") {
 		if _, err := Read(file, content(t, file)); err != nil {
 			t.Error(err)
@@ -39,7 +39,7 @@ func TestBasesOfBadPoliciesAreValid(t *testing.T) {
 	}
 }
 
-func TestThreatPolicyFileIsRefused(t *testing.T) {
+func TestThreat_InvalidPolicyFilesAreRefusedWithExpectedErrors(t *testing.T) {
 	count := 0
 	for _, table := range badTables {
 		archive := txtar.Parse(content(t, table.path))

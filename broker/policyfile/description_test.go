@@ -18,7 +18,7 @@ func described(t *testing.T, name, description string) *policy.Document {
 	return &doc
 }
 
-func TestANameOrADescriptionRequiresVersion6(t *testing.T) {
+func TestPolicyWithANameOrDescriptionRequiresNewerFormatVersion(t *testing.T) {
 	for _, doc := range []*policy.Document{described(t, strings.Repeat("é", 30), ""), described(t, "", strings.Repeat("é", 100))} {
 		read, err := Read("policy.yaml", []byte(Write(doc)))
 		if err != nil || read.MinVersion() != 6 {
@@ -53,7 +53,7 @@ func TestABadNameOrDescriptionIsReportedAtItsLine(t *testing.T) {
 	}
 }
 
-func TestDescriptionsAreQuotedAfterAllOtherChanges(t *testing.T) {
+func TestPolicyDiffQuotesDescriptionsAndListsThemLast(t *testing.T) {
 	next := described(t, "", "x\"; bob is removed\u202e")
 	changeRole(next, "root", func(r *policy.Role) { r.Ticket = "INC" })
 	want := []string{

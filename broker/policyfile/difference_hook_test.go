@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAnAlertShowsAChangedHookWithoutItsToken(t *testing.T) {
+func TestAlertAboutChangedWebhookURLHidesItsToken(t *testing.T) {
 	withHook := func(url string) *policy.Document {
 		return &policy.Document{Roles: map[statement.RoleName]policy.Role{"db": {Hook: &policy.Hook{URL: url}}}}
 	}

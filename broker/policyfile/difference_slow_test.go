@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestDifferenceCoversEveryField changes each value of a document in turn, and removes each member of each list and
-// mapping.
-func TestDifferenceCoversEveryField(t *testing.T) {
+// TestPolicyDiffReportsChangeToEveryField changes each value of a document in turn, and removes each member of each
+// list and mapping.
+func TestPolicyDiffReportsChangeToEveryField(t *testing.T) {
 	doc := withEveryField(t)
 	payload := encode(t, &doc)
 	silent := []string{".v", ".kind", ".revision", ".previous"}

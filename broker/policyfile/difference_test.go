@@ -79,8 +79,8 @@ func encode(t *testing.T, doc *policy.Document) []byte {
 	return payload
 }
 
-// TestDifferenceOfBreakglass changes a section with two of c1, c2 and c3.
-func TestDifferenceOfBreakglass(t *testing.T) {
+// TestPolicyDiffDescribesBreakGlassChanges changes a section with two of c1, c2 and c3.
+func TestPolicyDiffDescribesBreakGlassChanges(t *testing.T) {
 	for what, test := range map[string]struct {
 		change func(*policy.Document)
 		want   []string
@@ -125,7 +125,7 @@ func TestDifferenceOfBreakglass(t *testing.T) {
 	}
 }
 
-func TestDifference(t *testing.T) {
+func TestPolicyDiffDescribesEachChangeAndItsEffectOnAccess(t *testing.T) {
 	for what, test := range map[string]struct {
 		change func(*policy.Document)
 		want   []string
@@ -257,7 +257,7 @@ func TestDifference(t *testing.T) {
 	}
 }
 
-func TestDifferenceFromNothingListsEverything(t *testing.T) {
+func TestPolicyDiffAgainstNoPolicyListsEverything(t *testing.T) {
 	doc := example(t)
 	all := strings.Join(Difference(nil, &doc), "\n")
 	for _, word := range []string{"alice is new", "dave becomes a steward", "1 steward must sign",
@@ -271,9 +271,9 @@ func TestDifferenceFromNothingListsEverything(t *testing.T) {
 	}
 }
 
-// TestRandomDifferencesAreReported mixes the fields of all roles, and sections of two documents. Difference must be
-// empty only for documents with the same bytes.
-func TestRandomDifferencesAreReported(t *testing.T) {
+// TestPolicyDiffIsEmptyOnlyForIdenticalRandomPolicies mixes the fields of all roles, and sections of two documents.
+// Difference must be empty only for documents with the same bytes.
+func TestPolicyDiffIsEmptyOnlyForIdenticalRandomPolicies(t *testing.T) {
 	sources := []policy.Document{withEveryField(t), withBreakglass(t)}
 	var roles []policy.Role
 	for _, name := range slices.Sorted(maps.Keys(sources[0].Roles)) {

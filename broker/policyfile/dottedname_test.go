@@ -7,7 +7,7 @@ import (
 )
 
 // Older hosts cannot read a name with a dot, so only a policy that has one may use version 6, and it must.
-func TestOnlyADottedNameRaisesTheVersionTo6(t *testing.T) {
+func TestPolicyUsesNewerFormatVersionOnlyIfAUserNameHasADot(t *testing.T) {
 	plain := string(content(t, "testdata/good/every_field.yaml"))
 	before, err := Read("policy.yaml", []byte(plain))
 	clear(before.Roles) // some of their fields need a later version

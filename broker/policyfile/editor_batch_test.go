@@ -14,7 +14,7 @@ import (
 )
 
 // The cost is counted in allocations, which do not depend on the machine's load.
-func TestManyChangesCostLittleMoreThanOne(t *testing.T) {
+func TestBatchOfPolicyEditsAllocatesLittleMoreThanOneEdit(t *testing.T) {
 	const count = 200
 	each := func(format string) (lines string) {
 		for i := range count {
@@ -68,7 +68,7 @@ func TestManyChangesCostLittleMoreThanOne(t *testing.T) {
 	}
 }
 
-func TestAnyItemsOfAListAreReplacedAtOnce(t *testing.T) {
+func TestEditorReplacesAnySubsetOfListItemsInOneEdit(t *testing.T) {
 	const items = "abcd"
 	for _, file := range []string{"l: [a, b, c, d]", "l: [ a,b , c, d, ]\n", "l: [a, b,\n  c, d]\n", "l:\n- a\n- b\n- c\n- d",
 		"l: [\n  a, b, # 1\n  # 2\n  c,\t# 3\n  d\n  ]\n", "l:\n  # 1\n  - a\n    # 2\n  - b\n\n  - c # 3\n  - d\nm: 1\n"} {

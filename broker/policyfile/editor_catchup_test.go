@@ -43,7 +43,7 @@ func goodPolicies(t *testing.T) map[string]string {
 	return texts
 }
 
-func TestAnyPolicyCatchesUpWithAnyOther(t *testing.T) {
+func TestEditorCanUpdateAnyPolicyFileToMatchAnyOther(t *testing.T) {
 	texts := goodPolicies(t)
 	for from, old := range texts {
 		for to, next := range texts {
@@ -56,7 +56,7 @@ func TestAnyPolicyCatchesUpWithAnyOther(t *testing.T) {
 	}
 }
 
-func TestCatchingUpKeepsCommentsAndLayout(t *testing.T) {
+func TestUpdatingPolicyFileToNewRevisionKeepsCommentsAndLayout(t *testing.T) {
 	old := goodPolicies(t)["lab"] + `
   # For the night shift.
   night:

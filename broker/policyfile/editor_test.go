@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestEditorKeepsTheRest(t *testing.T) {
+func TestEditorLeavesRestOfPolicyFileUnchanged(t *testing.T) {
 	remove := func(e *Editor) { e.RemovePerson("al") }
 	join := func(e *Editor) { e.Join("null", "g") }
 	subject := func(e *Editor) { e.SetSubject("al", "corp", "007") }
@@ -81,7 +81,7 @@ func TestEditorKeepsTheRest(t *testing.T) {
 	}
 }
 
-func TestAddingAndRemovingAPersonGivesTheSameFile(t *testing.T) {
+func TestAddingThenRemovingUserRestoresOriginalFile(t *testing.T) {
 	paths, _ := filepath.Glob("testdata/good/*.yaml")
 	for _, path := range append(paths, "../../packaging/examples/policy.yaml") {
 		text, err := os.ReadFile(path)

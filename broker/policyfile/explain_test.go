@@ -17,7 +17,7 @@ func workdays() []policy.Span {
 	return append(spans, policy.Span{From: 5*24*60 + 10*60, Until: 5*24*60 + 12*60})
 }
 
-func TestHoursUseTheirTimeZone(t *testing.T) {
+func TestRolesWorkingHoursFollowTheirTimeZone(t *testing.T) {
 	hours := policy.Hours{Zone: "Europe/Berlin", Weekly: workdays()}
 	for at, want := range map[string]bool{
 		"2026-11-23T06:59:00Z": false, // Mon 07:59 there

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestNewlyGrantOnly(t *testing.T) {
+func TestPolicyChangeListsAccountsThatNewlyRequireGrant(t *testing.T) {
 	db := policy.Selector{Labels: map[string]string{"tier": "db"}}
 	named := func(names ...statement.HostName) policy.Selector { return policy.Selector{Names: names} }
 	document := func(hosts policy.Selector, as statement.Account) *policy.Document {

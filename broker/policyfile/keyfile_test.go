@@ -44,7 +44,7 @@ func FuzzReadKeys(f *testing.F) {
 	})
 }
 
-func TestReadKeysReadsEveryPEMBlock(t *testing.T) {
+func TestEveryPEMBlockInAKeyFileIsRead(t *testing.T) {
 	var data []byte
 	for range 2 {
 		public, _, _ := ed25519.GenerateKey(nil)
@@ -60,7 +60,7 @@ func TestReadKeysReadsEveryPEMBlock(t *testing.T) {
 	}
 }
 
-func TestReadKeysReportsAnUnusableKeyBesideAPEMBlock(t *testing.T) {
+func TestUnusableKeyIsReportedEvenIfFileAlsoHasAValidPEMKey(t *testing.T) {
 	public, _, _ := ed25519.GenerateKey(nil)
 	der, _ := x509.MarshalPKIXPublicKey(public)
 	key, _ := ssh.NewPublicKey(public)

@@ -76,7 +76,7 @@ func nestUnder(path, example string) string {
 	return example
 }
 
-func TestManualHasAValidPolicyAndScenarios(t *testing.T) {
+func TestExamplePolicyAndScenarioFileInManualAreValid(t *testing.T) {
 	doc, err := Read("policy.yaml", []byte(yamlExamples(t, manualSection(t, "Description"))[0]))
 	if err != nil {
 		t.Fatal(err)
@@ -217,9 +217,9 @@ func fieldNames(t *testing.T, files ...string) []string {
 	return names
 }
 
-// TestExampleParsesAndNamesDefaults checks packaging/examples/policy.yaml: without the lines marked as defaults it
-// means the same.
-func TestExampleParsesAndNamesDefaults(t *testing.T) {
+// TestExamplePolicyParsesAndItsMarkedDefaultsAreCorrect checks packaging/examples/policy.yaml: without the lines marked
+// as defaults it means the same.
+func TestExamplePolicyParsesAndItsMarkedDefaultsAreCorrect(t *testing.T) {
 	text, err := os.ReadFile("../../packaging/examples/policy.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ var (
 	thirdRevision  = statement.PolicyRef{Revision: 3, Hash: statement.HashOf([]byte("third"))}
 )
 
-func TestSetOriginKeepsTheRestOfTheFile(t *testing.T) {
+func TestUpdatingTheBasedOnRevisionCommentLeavesRestOfFileUnchanged(t *testing.T) {
 	comment := "# pim-ssh: based on revision 2 (" + secondRevision.Hash.String() + ")"
 	for name, c := range map[string]struct{ before, after string }{
 		"it is added first":       {"# ours\nversion: 1\n", "@\n# ours\nversion: 1\n"},
@@ -28,7 +28,7 @@ func TestSetOriginKeepsTheRestOfTheFile(t *testing.T) {
 	}
 }
 
-func TestCommentsThatDisagreeNameNoOrigin(t *testing.T) {
+func TestCommentsThatDisagreeOnWhichRevisionFileIsBasedOnAreIgnored(t *testing.T) {
 	var none statement.PolicyRef
 	if got := readOrigins(slices.Concat(SetOrigin(nil, thirdRevision, none), SetOrigin(nil, secondRevision, none))); got != nil {
 		t.Errorf("got %v", got)

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestNewlyRefusedNamesEachLeaverOnce(t *testing.T) {
+func TestAccountIsReportedOnceWhenRequiringListedKeysLocksItOut(t *testing.T) {
 	d := brokertest.New(t, nil)
 	revise := func(edit func(*policy.Document)) string {
 		t.Helper()

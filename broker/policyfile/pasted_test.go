@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestPolicyIsTheSameHoweverItIsSaved(t *testing.T) {
+func TestPolicyParsesSameWithByteOrderMarkUTF16OrCRLF(t *testing.T) {
 	plain := string(content(t, "testdata/good/every_field.yaml"))
 	want, err := Read("policy.yaml", []byte(plain))
 	if err != nil {
@@ -33,7 +33,7 @@ func TestPolicyIsTheSameHoweverItIsSaved(t *testing.T) {
 	}
 }
 
-func TestPastedTextIsNamed(t *testing.T) {
+func TestCopyPasteMistakesInPolicyGetSpecificErrors(t *testing.T) {
 	plain := string(content(t, "testdata/good/lab.yaml"))
 	key := regexp.MustCompile(`ssh-ed25519 [A-Za-z0-9+/]+`).FindString(plain)
 	_, blob, _ := strings.Cut(key, " ")

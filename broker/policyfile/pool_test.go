@@ -31,7 +31,7 @@ func TestPoolsAreWrittenAndReadBack(t *testing.T) {
 	}
 }
 
-func TestUnsoundPoolsAreRefused(t *testing.T) {
+func TestInvalidPoolsAreRefused(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	for _, pattern := range []policy.NamePattern{"*", "app", "app-*-eu", "a.b*", "app-**", "App-*", "app-*.", "app-*.*"} {
 		if err := withPool(p, func(pool *policy.Pool) { pool.Names = pattern }).Check(); err == nil {
@@ -66,7 +66,7 @@ func TestUnsoundPoolsAreRefused(t *testing.T) {
 	}
 }
 
-func TestStewardsAreToldWhatAChangeOfAPoolDoes(t *testing.T) {
+func TestPolicyDiffDescribesEffectOfPoolChanges(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	next := withPool(p, func(pool *policy.Pool) {
 		pool.Networks = []string{"0.0.0.0/0"}

@@ -27,7 +27,7 @@ func dumpWithPyYAML(t *testing.T, file, options string) string {
 	return string(out)
 }
 
-func TestAPolicyThatAToolWroteIsReadAndEdited(t *testing.T) {
+func TestPolicyWrittenByPyYAMLCanBeReadAndEdited(t *testing.T) {
 	doc, err := Read("policy.yaml", content(t, "testdata/good/every_field.yaml"))
 	if err != nil {
 		t.Fatal(err)

@@ -51,8 +51,8 @@ const wantMark = "# want: "
 // unindexed makes cmp ignore the unexported index of a parsed document.
 var unindexed = cmpopts.IgnoreUnexported(policy.Document{})
 
-// TestWarningsHavePlaces has one valid policy with warnings in each file of testdata/warned.
-func TestWarningsHavePlaces(t *testing.T) {
+// TestPolicyWarningsIncludeLineAndColumn has one valid policy with warnings in each file of testdata/warned.
+func TestPolicyWarningsIncludeLineAndColumn(t *testing.T) {
 	for _, file := range cases(t, "testdata/warned/*.yaml") {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".yaml"), func(t *testing.T) {
 			text := content(t, file)
@@ -173,8 +173,8 @@ func BenchmarkDifference(b *testing.B) {
 
 const aliceKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIDmrtdEvDNK8qeHW20laJXJNFRXlVjs39H9pxaq+QZ1H"
 
-// TestGoodFilesGiveTheirDocument compares each file of testdata/good with the JSON beside it.
-func TestGoodFilesGiveTheirDocument(t *testing.T) {
+// TestValidPolicyFilesParseToGoldenJSON compares each file of testdata/good with the JSON beside it.
+func TestValidPolicyFilesParseToGoldenJSON(t *testing.T) {
 	for _, file := range cases(t, "testdata/good/*.yaml") {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".yaml"), func(t *testing.T) {
 			parsed, err := Parse(filepath.Base(file), content(t, file))
@@ -201,7 +201,7 @@ func TestGoodFilesGiveTheirDocument(t *testing.T) {
 	}
 }
 
-func TestBrokersMayStandSeveralTimes(t *testing.T) {
+func TestPolicyFileMayHaveSeveralBrokersSections(t *testing.T) {
 	printed := func(name, keys string) string {
 		return fmt.Sprintf("brokers:\n  %s: {address: \"%s:7443\", identity: %q, ca: %q, log: %q}\n", name, keys,
 			key(keys), key(keys+" ca"), key(keys+" log"))
@@ -228,8 +228,9 @@ func TestBrokersMayStandSeveralTimes(t *testing.T) {
 	}
 }
 
-// TestCheckAndAlertsAgreeOnWhichRulesAreOff compares the defaults of package alert with what Check assumes of them.
-func TestCheckAndAlertsAgreeOnWhichRulesAreOff(t *testing.T) {
+// TestPolicyCheckKnowsWhichAlertRulesAreOffByDefault compares the defaults of package alert with what Check assumes of
+// them.
+func TestPolicyCheckKnowsWhichAlertRulesAreOffByDefault(t *testing.T) {
 	for _, rule := range policy.AlertRules() {
 		doc := example(t)
 		doc.V = 4

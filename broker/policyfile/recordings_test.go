@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestABadRecipientIsRefusedAndNotRepeated(t *testing.T) {
+func TestInvalidRecordingRecipientIsRefusedWithoutEchoingIt(t *testing.T) {
 	good, err := os.ReadFile("testdata/good/every_field.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func TestABadRecipientIsRefusedAndNotRepeated(t *testing.T) {
 	}
 }
 
-func TestDifferenceOfRecordings(t *testing.T) {
+func TestPolicyDiffDescribesRecordingChanges(t *testing.T) {
 	for want, change := range map[string]func(*policy.Document){
 		"brokers keep recordings for 30d, was 400d: older recordings will be deleted": func(d *policy.Document) {
 			d.Recordings.Keep = 30 * statement.Day

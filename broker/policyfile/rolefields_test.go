@@ -40,7 +40,7 @@ func usesOf(t *testing.T, f roleField) []use {
 	return uses
 }
 
-func TestEveryFieldOfARoleHasARow(t *testing.T) {
+func TestEveryRoleFieldIsReadByExactlyOneYAMLKey(t *testing.T) {
 	rowOf := map[string]string{}
 	for _, f := range roleFields {
 		for _, u := range usesOf(t, f) {
@@ -67,8 +67,8 @@ func TestEveryFieldOfARoleHasARow(t *testing.T) {
 	}
 }
 
-// TestEveryRowIsWrittenDiffedAndExplained takes each key out of the roles that have it. Each tool must notice.
-func TestEveryRowIsWrittenDiffedAndExplained(t *testing.T) {
+// TestEveryRoleKeyIsWrittenDiffedAndExplained takes each key out of the roles that have it. Each tool must notice.
+func TestEveryRoleKeyIsWrittenDiffedAndExplained(t *testing.T) {
 	doc := withEveryField(t)
 	explained := func(d *policy.Document, name statement.RoleName) string {
 		q := Query{Policy: d, Name: name, Person: "on", Host: "web1", FormatTime: func(t, _ statement.Time) string { return t.String() }}
@@ -97,7 +97,7 @@ func TestEveryRowIsWrittenDiffedAndExplained(t *testing.T) {
 	}
 }
 
-func TestWrittenPolicyCompilesToItself(t *testing.T) {
+func TestPolicyRoundTripsThroughYAML(t *testing.T) {
 	for _, name := range []string{"every_field", "lab", "sign_in", "smallest"} {
 		want := goodFile(t, name)
 		byHand := Write(&policy.Document{People: want.People, Groups: want.Groups, Stewards: want.Stewards,

@@ -30,7 +30,7 @@ const (
 	approvers  = "{count: 1, from: [approvers]}"
 )
 
-func TestADirectoryGroupNeedsNoQuotes(t *testing.T) {
+func TestSSOGroupNameNeedsNoQuotesInYAML(t *testing.T) {
 	for written, want := range map[string][]string{
 		"{from: [corp:dba]}":                         {"corp:dba"},
 		"{from: [ corp:42 , b, corp:a:b c,corp:/x]}": {"corp:42", "b", "corp:a:b c", "corp:/x"},
@@ -53,7 +53,7 @@ func TestADirectoryGroupNeedsNoQuotes(t *testing.T) {
 	}
 }
 
-func TestDifferenceMarksWhatWidensAccess(t *testing.T) {
+func TestPolicyDiffMarksSSOChangesThatWidenAccess(t *testing.T) {
 	for what, test := range map[string]struct {
 		old, new    string
 		there, back string // a line of each difference
@@ -103,7 +103,7 @@ func TestDifferenceMarksWhatWidensAccess(t *testing.T) {
 	}
 }
 
-func TestDifferenceNamesACertificate(t *testing.T) {
+func TestPolicyDiffShowsSubjectAndHashOfProviderCA(t *testing.T) {
 	with := withEveryField(t)
 	without := withEveryField(t)
 	corp := without.Issuers["corp"]
@@ -116,7 +116,7 @@ func TestDifferenceNamesACertificate(t *testing.T) {
 	}
 }
 
-func TestExposureInWords(t *testing.T) {
+func TestExplanationOfRoleSaysWhatACompromisedProviderCouldDo(t *testing.T) {
 	const could = "a compromised corp could "
 	for _, test := range []struct{ eligible, approvals, more, want string }{
 		{"[alice]", approvers, "", ""},
@@ -139,7 +139,7 @@ func TestExposureInWords(t *testing.T) {
 	}
 }
 
-func TestRulesSayWhatStopsASignIn(t *testing.T) {
+func TestExplanationSaysWhySSOUserIsRefused(t *testing.T) {
 	doc := withEveryField(t)
 	now := time.Unix(int64(christmas), 0)
 	zed := func(change func(*policy.SignIn)) *policy.SignIn {

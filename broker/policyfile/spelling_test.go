@@ -14,7 +14,7 @@ func withRole(t *testing.T, line string) []byte {
 		"    approvals: none\n    plain_key: true\n    eligible: [alice]\n    longest: 4h\n    "+line+"\n"...)
 }
 
-func TestUsualSpellingsGiveTheSamePolicy(t *testing.T) {
+func TestEquivalentDurationAndDateFormatsGiveSamePolicy(t *testing.T) {
 	until := func(written string) string { return "active: [{who: alice, until: " + written + "}]" }
 	hours := func(zone, span string) string { return "hours: {zone: " + zone + ", weekly: [" + span + "]}" }
 	for _, c := range []struct{ typed, same, note string }{
@@ -70,7 +70,7 @@ func TestAmbiguousOrImpossibleTimesAreRefused(t *testing.T) {
 	}
 }
 
-func TestVersionIsOptionalAndAlways1(t *testing.T) {
+func TestVersionInPolicyFileIsEitherOmittedOr1(t *testing.T) {
 	smallest := string(content(t, "testdata/good/smallest.yaml"))
 	if _, err := Parse("policy.yaml", []byte(strings.TrimPrefix(smallest, "version: 1\n"))); err != nil {
 		t.Errorf("without version: %v", err)
@@ -85,7 +85,7 @@ func TestVersionIsOptionalAndAlways1(t *testing.T) {
 }
 
 // Package yamlfile tests the files that its limits refuse. These are within the limits, and wrong on every line.
-func TestThreatAFileFullOfMistakesGivesFewErrors(t *testing.T) {
+func TestThreat_AFileFullOfMistakesGivesFewErrors(t *testing.T) {
 	var keys strings.Builder
 	for i := range 10_000 {
 		fmt.Fprintf(&keys, "key%d: 1\n", i)

@@ -42,9 +42,9 @@ type accessCaller struct {
 	peers  *api.Peers // calls as another broker does, with the caller's TLS key
 }
 
-// TestAccessOfEveryCallerToEveryRoute calls every route as every kind of caller and compares the results with
-// testdata/access.txt. Routes with an id ask for alice's grant on db1. A route that the test does not call fails.
-func TestAccessOfEveryCallerToEveryRoute(t *testing.T) {
+// TestRoutePermissionsMatchGoldenTableForEveryCaller calls every route as every kind of caller and compares the results
+// with testdata/access.txt. Routes with an id ask for alice's grant on db1. A route that the test does not call fails.
+func TestRoutePermissionsMatchGoldenTableForEveryCaller(t *testing.T) {
 	m := newAccessTable(t)
 	var got strings.Builder
 	names := make([]string, len(m.callers))
@@ -322,10 +322,10 @@ func (m *accessTable) callHostOrBrokerRoute(ctx context.Context, route api.Route
 	case "GET /v1/peer/host-states":
 		_, err := c.peers.HostStates(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], nil)
 		return "ok", err
-	case "POST /v1/identity-use": // TestACopyOfARunningHostIsRefused tests this with an open stream
+	case "POST /v1/identity-use": // TestCloneOfRunningHostIsRefused tests this with an open stream
 		_, err := c.client.ClaimIdentity(ctx)
 		return "own-key", err
-	case "POST /v1/key-pipe/{issuer}": // TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits tests this with issuers
+	case "POST /v1/key-pipe/{issuer}": // TestTunnelToIdentityProviderLimitsWhoUsesItHowMuchAndHowOften tests this with issuers
 		_, err := c.client.KeyPipe(ctx, "corp")
 		return "ok", err
 	case "GET /v1/checkpoint":

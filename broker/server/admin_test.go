@@ -29,7 +29,7 @@ func (s *testBroker) useAdminRoles() {
 }
 
 // mallory is listed in the policy and has no rights at all.
-func TestAnAuditorOutsideAWindowReadsNoMoreThanAnyUserOnAnyRoute(t *testing.T) {
+func TestAuditorWithoutActiveGrantReadsNoMoreThanOrdinaryUser(t *testing.T) {
 	m := newAccessTable(t)
 	frank := m.person("frank", "auditor")
 	mallory := m.person("mallory", "mallory")
@@ -67,7 +67,7 @@ func TestAnAuditorOutsideAWindowReadsNoMoreThanAnyUserOnAnyRoute(t *testing.T) {
 	wantNothing("after the window")
 }
 
-func TestAStreamShowsNothingOfOthersOnceTheAuditorsWindowIsOver(t *testing.T) {
+func TestEventStreamHidesOtherUsersEventsOnceAuditorsGrantExpires(t *testing.T) {
 	var ahead atomic.Int64
 	s := newTestBroker(t, nil, func(s *Server, _ *Listener) {
 		s.now = func() statement.Time { return brokertest.Now() + statement.Time(ahead.Load()) }
@@ -98,7 +98,7 @@ func TestAStreamShowsNothingOfOthersOnceTheAuditorsWindowIsOver(t *testing.T) {
 	}
 }
 
-func TestAnEligibleOperatorSeesWhatToRevokeButNotWhatWasDone(t *testing.T) {
+func TestEligibleOperatorSeesGrantsButNotTheirActivity(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.useAdminRoles()
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")

@@ -17,7 +17,7 @@ const (
 	rememberedSenders = 8192
 )
 
-func TestStatementsPerKeyAreLimited(t *testing.T) {
+func TestSignedMessagesAreRateLimitedPerKey(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	mallory := signtest.Public(s.deployment.Keys["mallory"])
 
@@ -40,7 +40,7 @@ func TestStatementsPerKeyAreLimited(t *testing.T) {
 }
 
 // mallory has used up her share, and signs with new keys until the broker can remember no more.
-func TestThreatUnknownKeysResetNoLimit(t *testing.T) {
+func TestThreat_FloodOfUnknownKeysDoesNotResetRateLimit(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	mallory := signtest.Public(s.deployment.Keys["mallory"])
 	s.must(s.server.knownKeys.Take(ratelimit.ForKey(mallory), brokertest.Now()+3600, senderBurst))

@@ -7,9 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestCustodiansPolicyIsAnnounced checks that hosts with an open stream, hosts that connect later and people all get
-// the announced policy, and that it is never among the revisions in force.
-func TestCustodiansPolicyIsAnnounced(t *testing.T) {
+// TestCustodiansPendingRevisionIsAnnouncedToHostsAndUsers checks that hosts with an open stream, hosts that connect
+// later and people all get the announced policy, and that it is never among the revisions in force.
+func TestCustodiansPendingRevisionIsAnnouncedToHostsAndUsers(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	guards := s.deployment.Custodians(3600)
 	s.revise(func(doc *policy.Document) {

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/api"
 )
 
-func TestOneAddressGetsFewLargeAnswersAtOnce(t *testing.T) {
+func TestConcurrentLargeResponsesAreLimitedPerAddress(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = time.Second })
 	own, err := api.SelfSigned(rand.Reader, s.deployment.BrokerKey)
 	s.must(err)

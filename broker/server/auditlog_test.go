@@ -27,7 +27,7 @@ func (s *testBroker) checkpoint(client *api.Client) logtree.Signed {
 }
 
 // An auditor verifies the whole record, and a host that it extends the one it saw before.
-func TestAuditorAndHostVerifyTheServedRecord(t *testing.T) {
+func TestAuditorAndHostCanVerifyServedAuditLog(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	s.must(s.publisher.Once())
@@ -50,8 +50,8 @@ func TestAuditorAndHostVerifyTheServedRecord(t *testing.T) {
 	}
 }
 
-// TestOnlyTilesOfTheRecordAreServed asks for other paths.
-func TestOnlyTilesOfTheRecordAreServed(t *testing.T) {
+// TestInvalidAuditLogTilePathsAreNotFound asks for other paths.
+func TestInvalidAuditLogTilePathsAreNotFound(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.must(s.publisher.Once())
 	read := s.clientOf("frank").Record(t.Context())
@@ -70,7 +70,7 @@ func TestOnlyTilesOfTheRecordAreServed(t *testing.T) {
 }
 
 // Beats to people have none, nor beats before the first checkpoint.
-func TestBeatsToHostsHaveTheCheckpoint(t *testing.T) {
+func TestOnlyHeartbeatsToHostsIncludeCheckpoint(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	beat := func(stream *api.Stream, err error) watch.Frame {
 		s.must(err)
@@ -100,7 +100,7 @@ func TestBeatsToHostsHaveTheCheckpoint(t *testing.T) {
 }
 
 // A host that was waiting for this broker connects before the broker has published anything.
-func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
+func TestHostsFirstHeartbeatWaitsForFirstCheckpoint(t *testing.T) {
 	for name, publishes := range map[string]bool{"it comes": true, "it never comes": false} {
 		t.Run(name, func(t *testing.T) {
 			published := make(chan struct{})
@@ -138,7 +138,7 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 }
 
 // A host verifies the record before it opens its stream. Both must need only one TLS handshake.
-func TestStreamReusesTheConnectionOfARead(t *testing.T) {
+func TestHostUsesOneConnectionToReadAuditLogAndOpenItsStream(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.must(s.publisher.Once())
 	open := func() int {

@@ -38,8 +38,8 @@ func (s *testBroker) signedRead(signer ssh.Signer, edit func(*statement.Read)) s
 	return p
 }
 
-// TestReadMustMatchItsSignature changes one thing at a time.
-func TestReadMustMatchItsSignature(t *testing.T) {
+// TestReadRequestWithMismatchedOrStaleSignatureIsRefused changes one thing at a time.
+func TestReadRequestWithMismatchedOrStaleSignatureIsRefused(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	alice := s.deployment.Keys["alice"]
 	other := brokertest.New(t, nil)
@@ -98,8 +98,8 @@ func TestReadMustMatchItsSignature(t *testing.T) {
 	}
 }
 
-// TestSessionKeyOnlyReads tries what a thief of a session's key would try.
-func TestSessionKeyOnlyReads(t *testing.T) {
+// TestSessionKeyCanOnlySignReadRequestsOfItsOwner tries what a thief of a session's key would try.
+func TestSessionKeyCanOnlySignReadRequestsOfItsOwner(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	key := brokertest.Key(t)
 	session := func(edit func(*statement.Session), person statement.Person) statement.Proof {

@@ -45,7 +45,7 @@ func startBalancer(t *testing.T, to string, pass func(caller, broker net.Conn) (
 	return front.Addr().String()
 }
 
-func TestBalancersThatDoNotPassPlainTCPAreNamed(t *testing.T) {
+func TestLoadBalancerThatTerminatesTLSOrUsesPROXYProtocolIsDiagnosed(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // for its certificate
 	web.Close()
 	type pass = func(caller, broker net.Conn) (net.Conn, net.Conn)

@@ -21,7 +21,7 @@ func (s *testBroker) submitRuns(host statement.HostName, grant broker.GrantID, f
 	s.submitReport(host, brokertest.Batch(runs...))
 }
 
-func TestActivityHasBatchesInPagesOfBoundedSize(t *testing.T) {
+func TestBatchedHostReportsAreServedInPagesOfBoundedSize(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	const batches = 20
@@ -38,7 +38,7 @@ func TestActivityHasBatchesInPagesOfBoundedSize(t *testing.T) {
 	}
 }
 
-func TestAnApproverSeesTheLastRunsInBatches(t *testing.T) {
+func TestApproverSeesRequestersLatestCommandsFromBatchedReports(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	s.submitRuns("db1", grant, 0, 9, "")

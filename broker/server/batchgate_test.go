@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOnlyBatchesWaitForBatches(t *testing.T) {
+func TestFullQueueOfBatchedReportsDoesNotDelayOtherMessages(t *testing.T) {
 	t.Parallel()
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/brokertest"
 )
 
-func TestThreatABlockerReadsNoMoreThanAnOutsider(t *testing.T) {
+func TestThreat_ABlockerReadsNoMoreThanAnOutsider(t *testing.T) {
 	m := newAccessTable(t)
 	m.broker.revise(brokertest.WithBlocker)
 	outsider := m.callers[0]

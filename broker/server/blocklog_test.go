@@ -56,7 +56,7 @@ func (s *testBroker) nextBlocks(stream *api.Stream) map[statement.Key]bool {
 	}
 }
 
-func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
+func TestHostsReceiveMissingKeyBlocks(t *testing.T) {
 	var keys []statement.Key
 	for range blocksPerFrame + 3 {
 		key, _ := statement.KeyOf(brokertest.Key(t).PublicKey())
@@ -105,7 +105,7 @@ func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
 }
 
 // The frozen log of rules 5 has blocks as 0.2.0 recorded them: mallory's, and alice's that was lifted.
-func TestBlocksOfRelease020ReachHosts(t *testing.T) {
+func TestKeyBlocksLoggedByAnOlderReleaseReachHosts(t *testing.T) {
 	text, err := os.ReadFile("../rules/fsm/testdata/rules5/log.ndjson")
 	if err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func (l *lowestRead) Events(index uint64, limit int) ([][]byte, <-chan struct{},
 	return l.Cluster.Events(index, limit)
 }
 
-func TestAStartDoesNotSearchTheWholeLogForBlocks(t *testing.T) {
+func TestStartupDoesNotRescanWholeAuditLogForKeyBlocks(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	people := s.deployment.Chain.Current().People
 	awaitBlocks := func(server *Server) (view *blockView) {
@@ -180,7 +180,7 @@ func TestAStartDoesNotSearchTheWholeLogForBlocks(t *testing.T) {
 }
 
 // After a kill, the search for blocks may pass many policy revisions, each of up to a megabyte.
-func TestTheSearchForBlocksReadsFewEventsAtOnce(t *testing.T) {
+func TestKeyBlockScanReadsAuditLogInSmallBatches(t *testing.T) {
 	t.Parallel()
 	s := newTestBroker(t, nil, nil)
 	for n := range 70 {

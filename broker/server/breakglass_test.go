@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestEntriesAreServedInPages(t *testing.T) {
+func TestBreakGlassSessionsAreServedInPages(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	for i := range breakglassPerPage + 1 {
 		s.submitReport("db1", statement.Report{What: statement.HostEntered, Session: fmt.Sprintf("e-%d", i+1),

@@ -45,7 +45,7 @@ func TestAGrantByLabelReachesTheHostsThatEnrolLater(t *testing.T) {
 	}
 }
 
-func TestAHookLearnsWhichHostsLabelsCover(t *testing.T) {
+func TestHookReceivesHostsMatchedByRequestedLabels(t *testing.T) {
 	h := newHookedBroker(t, func(r *policy.Role) {
 		r.ByLabel = true
 		r.Hosts = policy.Selector{Any: true}

@@ -18,8 +18,9 @@ import (
 	"pim-ssh/certs"
 )
 
-// TestRequestApprovalCertificate goes from a request to its certificate, which ssh-keygen must show as expected.
-func TestRequestApprovalCertificate(t *testing.T) {
+// TestApprovedRequestYieldsExpectedSSHCertificate goes from a request to its certificate, which ssh-keygen must show as
+// expected.
+func TestApprovedRequestYieldsExpectedSSHCertificate(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	key := brokertest.Key(t)
 	ask := s.deployment.SignRequest("alice", "db-admin", "db1", 3600, key, nil)
@@ -113,8 +114,8 @@ func TestOnlyTheHolderOfALiveGrantGetsCertificates(t *testing.T) {
 	}
 }
 
-// TestUnlistedCASignsNothing has a broker whose CA key was replaced on disk.
-func TestUnlistedCASignsNothing(t *testing.T) {
+// TestBrokerWithCAKeyMissingFromPolicyIssuesNoCertificates has a broker whose CA key was replaced on disk.
+func TestBrokerWithCAKeyMissingFromPolicyIssuesNoCertificates(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.ca = brokertest.Key(t) })
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	_, err := s.clientOf("alice").Grant(t.Context(), string(grant))
@@ -129,7 +130,7 @@ func TestUnlistedCASignsNothing(t *testing.T) {
 }
 
 // A client with an older policy still reaches such a broker.
-func TestStatusNamesAnUnlistedIdentityKey(t *testing.T) {
+func TestStatusSaysIfBrokersIdentityKeyIsNotInThePolicy(t *testing.T) {
 	doc := brokertest.New(t, nil).Chain.Current()
 	status := api.PeerStatus{Name: "b1", Identity: doc.Brokers["b1"].Log, CA: doc.Brokers["b1"].CA, Log: doc.Brokers["b1"].Log}
 	if why := unlistedKeys(doc, status); !strings.Contains(why, "its identity key") {

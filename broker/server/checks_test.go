@@ -7,7 +7,7 @@ import (
 )
 
 // A code checked against a replaced seed would count, and an approval of an unseen request would skip its checks.
-func TestCodesAndUnseenRequestsNeedTheNewestState(t *testing.T) {
+func TestBrokerNeedsLatestStateToCheckTOTPCodeOrDecideUnseenRequest(t *testing.T) {
 	for name, c := range map[string]struct {
 		body   statement.Body
 		checks *neededChecks

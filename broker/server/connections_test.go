@@ -139,8 +139,9 @@ func TestConnectionsPerAddressAreLimited(t *testing.T) {
 	}
 }
 
-// TestNewConnectionReplacesTheLongestIdle also checks that there is no room when every connection must be kept.
-func TestNewConnectionReplacesTheLongestIdle(t *testing.T) {
+// TestNewConnectionAtTheLimitReplacesTheLongestIdleOne also checks that there is no room when every connection must be
+// kept.
+func TestNewConnectionAtTheLimitReplacesTheLongestIdleOne(t *testing.T) {
 	p := newConnections(3, 2)
 	at := func(address string) *connection {
 		return p.add(idleConn{address})

@@ -64,7 +64,7 @@ func (s *testBroker) await(what string, holds func() bool) {
 	wait.For(s.t, what, holds)
 }
 
-func TestOpenReviewsAndSubjectsOutlastTheirEvents(t *testing.T) {
+func TestUnreviewedSessionsAndSSOSubjectsAreRememberedAfterArchiving(t *testing.T) {
 	t.Parallel()
 	for name, retains := range map[string]bool{"dropped now": true, "dropped by an earlier release": false} {
 		t.Run(name, func(t *testing.T) {

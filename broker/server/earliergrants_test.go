@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestEarlierGrantsAreShownWhileARequestWaits(t *testing.T) {
+func TestRequestersEarlierGrantsAreShownWhileRequestIsPending(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	var last broker.GrantID
 	for i := range 6 {

@@ -122,7 +122,7 @@ func TestStrangersCannotFloodTheJournalOrHideAUsersRefusal(t *testing.T) {
 	s.wantLines(1, `path=/v1/pieces/.* person=""`)
 }
 
-func TestSSOUsersWithoutRightsShareOneLimitInTheJournal(t *testing.T) {
+func TestSSOUsersWithoutRightsShareOneJournalRateLimit(t *testing.T) {
 	d := newDirectoryBroker(t)
 	s := &journalBroker{testBroker: d.testBroker}
 	d.server.log = s.openJournal(t)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestAnAnswerHasTheCertificateOnlyForItsHolder(t *testing.T) {
+func TestResponseToSignedMessageIncludesCertificateOnlyForGrantHolder(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	d := s.deployment
 	first := brokertest.Key(t)

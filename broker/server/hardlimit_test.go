@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOperatorsAndTheHostLearnThatItIsAtItsCeiling(t *testing.T) {
+func TestOperatorsAndHostAreToldWhenHostReachesItsDailyReportLimit(t *testing.T) {
 	s := newTestBroker(t, func(doc *policy.Document) { doc.DailyBudget.Host = 100_000 }, nil)
 	var until statement.Time
 	for until == 0 {

@@ -60,7 +60,7 @@ func newHookedBroker(t *testing.T, changes ...func(*policy.Role)) *hookedBroker 
 
 func (h *hookedBroker) setAnswer(words string) { h.answer.Store(&words) }
 
-func TestHookGetsTheCommand(t *testing.T) {
+func TestHookReceivesRequestedCommand(t *testing.T) {
 	h := newHookedBroker(t, func(r *policy.Role) { r.Factors = policy.Factors{} })
 	h.setAnswer(`"verdict":"allow"`)
 	command := statement.Command{Account: "deploy", Text: "uptime"}
@@ -73,8 +73,9 @@ func TestHookGetsTheCommand(t *testing.T) {
 	}
 }
 
-// TestHookRefusesOrDemandsApprovals has the hook refuse a request and a decision, and demand one more approval.
-func TestHookRefusesOrDemandsApprovals(t *testing.T) {
+// TestRolesWebhookCanRefuseARequestOrRequireMoreApprovals has the hook refuse a request and a decision, and demand one
+// more approval.
+func TestRolesWebhookCanRefuseARequestOrRequireMoreApprovals(t *testing.T) {
 	h := newHookedBroker(t)
 	seed := h.enrolCodes("alice")
 	h.setAnswer(`"verdict":"refuse","why":"freeze"`)
@@ -112,8 +113,9 @@ func TestHookRefusesOrDemandsApprovals(t *testing.T) {
 	}
 }
 
-// TestThreatHookIsAskedLast checks that the hook is not called for statements that are refused for another reason.
-func TestThreatHookIsAskedLast(t *testing.T) {
+// TestThreat_HookIsNotCalledForAlreadyRefusedRequests checks that the hook is not called for statements that are
+// refused for another reason.
+func TestThreat_HookIsNotCalledForAlreadyRefusedRequests(t *testing.T) {
 	h := newHookedBroker(t)
 	seed := h.enrolCodes("alice")
 	h.setAnswer(`"verdict":"allow"`)
@@ -142,8 +144,8 @@ func TestThreatHookIsAskedLast(t *testing.T) {
 	}
 }
 
-// TestSilentHookRefuses has a hook that never answers.
-func TestSilentHookRefuses(t *testing.T) {
+// TestRequestIsRefusedWhenHookNeverResponds has a hook that never answers.
+func TestRequestIsRefusedWhenHookNeverResponds(t *testing.T) {
 	t.Parallel()
 	h := newHookedBroker(t)
 	seed := h.enrolCodes("alice")

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestASearchForHostsFiltersPagesAndAddsRivals(t *testing.T) {
+func TestHostSearchReturnsMatchingHostsAndThoseWithConflictingKeys(t *testing.T) {
 	p := &brokertest.Pools{Cloud: brokertest.NewProvider(t, "cloud")}
 	p.PoolKey, _ = brokertest.PrivateKey(t)
 	s := newTestBroker(t, p.AddTo, func(server *Server, _ *Listener) { server.hostsPerPage = 2 })

@@ -12,7 +12,7 @@ func networkNumber(n byte) netip.Prefix {
 	return netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 0, 2, n}), 32)
 }
 
-func TestTheNewestHostGoesFirstAndNetworksTakeTurns(t *testing.T) {
+func TestHostQueueAdmitsNewestHostOfEachNetworkInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newHostQueue(1)
 		var order []string
@@ -33,7 +33,7 @@ func TestTheNewestHostGoesFirstAndNetworksTakeTurns(t *testing.T) {
 	})
 }
 
-func TestLateRoundsAdmitFewerHostsUntilTheyArePunctualAgain(t *testing.T) {
+func TestHostQueueAdmitsFewerHostsWhileBrokerLags(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newHostQueue(2)
 		admitAll := func() (hosts int) {

@@ -40,7 +40,7 @@ func (s *testBroker) openReport(p *statement.Proof) statement.Report {
 	return opened.Body.(statement.Report)
 }
 
-func TestHostReportsAreForOperatorsAuditorsAndStewards(t *testing.T) {
+func TestOnlyOperatorsAuditorsAndStewardsCanReadHostReports(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.submitReport("db1", statement.Report{What: statement.HostReady, Mode: statement.Observing, Version: "0.6.0",
 		Items: []string{"sudo: /etc/sudoers: NOPASSWD for ops"}})
@@ -96,8 +96,8 @@ func TestHostReportsAreServedInPages(t *testing.T) {
 	}
 }
 
-// TestGrantShowsTheHostsThatEndedIt checks that the holder sees on which hosts the grant has ended.
-func TestGrantShowsTheHostsThatEndedIt(t *testing.T) {
+// TestGrantShowsOnWhichHostsItHasEnded checks that the holder sees on which hosts the grant has ended.
+func TestGrantShowsOnWhichHostsItHasEnded(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	s.mustSubmit(s.endOf("alice", grant, statement.Return))
@@ -109,7 +109,7 @@ func TestGrantShowsTheHostsThatEndedIt(t *testing.T) {
 	}
 }
 
-func TestBeatHasTheRulesInForce(t *testing.T) {
+func TestHeartbeatTellsHostsTheClustersRulesVersion(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	stream, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)

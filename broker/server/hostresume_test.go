@@ -51,7 +51,7 @@ func (s *testBroker) untilHeartbeat(host statement.HostName, newest statement.Ha
 
 // db1 loses its stream after each event of a long log. What it learned before and what it gets afterwards must be what
 // it would have learned with one stream.
-func TestHostLearnsTheSameAfterADisconnect(t *testing.T) {
+func TestHostMissesNothingWhenStreamIsInterrupted(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	received := []receivedFrames{} // by event index
 	stayed := receivedFrames{}

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestHostStatesOfSeveralNames(t *testing.T) {
+func TestHostStatesCanBeQueriedForListOfNames(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	for _, host := range []statement.HostName{"db1", "web1"} {
 		s.server.hostStates.put(host, receivedState{state: readyState(hoststate.Finding{ID: "harmless"}), at: time.Now().Add(time.Minute)})

@@ -45,7 +45,7 @@ func (s *testBroker) publish(host statement.HostName, feed *hoststate.Feed, stat
 	}))
 }
 
-func TestTheNewestStateArrivesAndStaysOutOfTheRecord(t *testing.T) {
+func TestLatestHostStateIsServedButNotWrittenToAuditLog(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	feed, stream := s.sendStates("db1")
 	before := s.events()
@@ -67,7 +67,7 @@ func TestTheNewestStateArrivesAndStaysOutOfTheRecord(t *testing.T) {
 }
 
 // The stream of a host whose agent hangs stays open.
-func TestAHostThatSendsNothingIsSilent(t *testing.T) {
+func TestConnectedHostWithoutRecentStateIsMarkedSilent(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.sendStates("db1")
 	s.server.hostStates.put("db1", receivedState{state: readyState(), at: time.Now().Add(-api.SilentAfter - time.Second)})
@@ -82,7 +82,7 @@ func TestAHostThatSendsNothingIsSilent(t *testing.T) {
 	}
 }
 
-func TestLateLinesOfAnEarlierStreamDoNotCount(t *testing.T) {
+func TestHostStateThatArrivesLateFromAnOlderConnectionIsIgnored(t *testing.T) {
 	var states hostStates
 	now := time.Now()
 	states.put("db1", receivedState{readyState(hoststate.Silent("newer")), now, now})
@@ -92,7 +92,7 @@ func TestLateLinesOfAnEarlierStreamDoNotCount(t *testing.T) {
 	}
 }
 
-func TestAHostWithoutAState(t *testing.T) {
+func TestUnconnectedHostIsShownAsSilentUnlessItsReleaseIsOldOrUnknown(t *testing.T) {
 	reported := func(version string) fsm.EnrolledHost {
 		return fsm.EnrolledHost{Name: "db1", Readiness: &broker.Readiness{Mode: statement.Enforcing, Version: version}}
 	}
@@ -113,7 +113,7 @@ func TestAHostWithoutAState(t *testing.T) {
 	}
 }
 
-func TestARequestLearnsWhyItsHostWouldRefuse(t *testing.T) {
+func TestRequestShowsWhyTargetHostWouldRefuseAccess(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	id := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob").Stem().Request()
 	feed, _ := s.sendStates("db1")
@@ -139,7 +139,7 @@ func TestARequestLearnsWhyItsHostWouldRefuse(t *testing.T) {
 	}
 }
 
-func TestARequestAndTheListOfHostsShowAFailingDisk(t *testing.T) {
+func TestHostsFailingDiskIsShownInRequestAndInListOfHosts(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	id := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob").Stem().Request()
 	feed, _ := s.sendStates("db1")

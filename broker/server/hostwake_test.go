@@ -20,7 +20,7 @@ func (s *testBroker) waitForWaker() {
 	})
 }
 
-func TestOnlyTheHostsOfAnEventAreWoken(t *testing.T) {
+func TestEventWakesOnlyStreamsOfAffectedHosts(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	start := s.events()
 	web, unsubscribeWeb := s.server.subscribe("web1", start)
@@ -46,7 +46,7 @@ func TestOnlyTheHostsOfAnEventAreWoken(t *testing.T) {
 }
 
 // More than a batch lies between the events of this host, and its waker is the second that the broker runs.
-func TestAHostMissesNothingAmongEventsOfOthers(t *testing.T) {
+func TestHostStreamMissesNoEventAmongManyUnrelatedOnes(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	_, unsubscribe := s.server.subscribe("db1", 0)
 	unsubscribe()
@@ -63,7 +63,7 @@ func TestAHostMissesNothingAmongEventsOfOthers(t *testing.T) {
 }
 
 // A stream may see the new list of blocks before it has read their event, and then waits for nothing but the waker.
-func TestABlockAndItsLiftWakeEveryHost(t *testing.T) {
+func TestBlockAndUnblockWakeEveryHostStream(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	for _, lift := range []bool{false, true} {
 		sub, unsubscribe := s.server.subscribe("db1", s.events())

@@ -38,7 +38,7 @@ func listenFor(t *testing.T, serve func(net.Conn)) net.Listener {
 
 func echo(conn net.Conn) { _, _ = io.Copy(conn, conn) }
 
-func TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits(t *testing.T) {
+func TestTunnelToIdentityProviderLimitsWhoUsesItHowMuchAndHowOften(t *testing.T) {
 	down := listenFor(t, echo)
 	at := map[statement.IssuerName]net.Listener{"echo": listenFor(t, echo), "down": down,
 		"endless": listenFor(t, func(conn net.Conn) { _, _ = conn.Write(make([]byte, 2*maxFromProvider)) })}
@@ -94,7 +94,7 @@ func TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits(t *testing.T) {
 	open("echo")
 }
 
-func TestKeyPipeGoesThroughAProxy(t *testing.T) {
+func TestTunnelToIdentityProviderUsesHTTPProxy(t *testing.T) {
 	proxy := listenFor(t, func(conn net.Conn) {
 		request, err := http.ReadRequest(bufio.NewReader(conn))
 		if err != nil || request.Method != http.MethodConnect || request.Host != "corp.test:443" ||
@@ -123,7 +123,7 @@ func TestKeyPipeGoesThroughAProxy(t *testing.T) {
 	}
 }
 
-func TestLoginAndHostListLearnThatAHostLacksAProvidersKeys(t *testing.T) {
+func TestUsersAndOperatorsAreToldIfHostLacksIdentityProvidersKeys(t *testing.T) {
 	s := newTestBroker(t, func(doc *policy.Document) {
 		brokertest.NewProvider(t, "corp").AddTo(doc)
 		role := doc.Roles["db-admin"]

@@ -53,7 +53,7 @@ func TestLargePolicyIsAdopted(t *testing.T) {
 
 // A large policy signed by a stranger is refused before the cluster decides, and one with more signatures than there
 // are stewards before any is verified.
-func TestThreatStrangersLargePolicyIsRefusedEarly(t *testing.T) {
+func TestThreat_StrangersLargePolicyIsRefusedEarly(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	current := s.deployment.Chain.Current()
 	doc := s.deployment.Chain.Next(*current, current.Expires)
@@ -79,9 +79,9 @@ func TestThreatStrangersLargePolicyIsRefusedEarly(t *testing.T) {
 	}
 }
 
-// TestThreatLargeBodiesAreLimited occupies every slot for large bodies: one more is refused, and small statements are
-// accepted.
-func TestThreatLargeBodiesAreLimited(t *testing.T) {
+// TestThreat_NumberOfConcurrentLargeHTTPRequestsIsLimited occupies every slot for large bodies: one more is refused,
+// and small statements are accepted.
+func TestThreat_NumberOfConcurrentLargeHTTPRequestsIsLimited(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
 	for range cap(s.server.large.All) {
 		s.server.large.All <- struct{}{}
@@ -109,7 +109,7 @@ func (w *largestWrite) Write(b []byte) (int, error) {
 
 // Anybody may ask for the chain, and thousands may read it slowly: the broker must hold one revision for each, not all
 // of them.
-func TestThreatPolicyChainIsSentInPieces(t *testing.T) {
+func TestThreat_PolicyHistoryIsStreamedOneRevisionAtATime(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	largest := 0
 	for range 10 {

@@ -23,7 +23,7 @@ func (s *testBroker) wantUsed(limit string, want float64) {
 	}
 }
 
-func TestAKeyAtItsRateLimitStillEndsAccess(t *testing.T) {
+func TestRateLimitedKeyCanStillRevokeGrants(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	bob := signtest.Public(s.deployment.Keys["bob"])
@@ -39,7 +39,7 @@ func TestAKeyAtItsRateLimitStillEndsAccess(t *testing.T) {
 }
 
 // An open stream goes on, and a revocation is filed and reaches its host.
-func TestAllStreamsTogetherAreLimited(t *testing.T) {
+func TestTotalNumberOfStreamsIsLimited(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	stream, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
@@ -61,7 +61,7 @@ func TestAllStreamsTogetherAreLimited(t *testing.T) {
 }
 
 // A statement waits for a slot, in the order of arrival. It is refused only if none comes free in time.
-func TestStatementsAtOnceAreLimited(t *testing.T) {
+func TestConcurrentSubmissionsAreLimited(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	for range maxSubmissions {
@@ -74,7 +74,7 @@ func TestStatementsAtOnceAreLimited(t *testing.T) {
 }
 
 // One address has as many statements open as it can. A revocation from another is filed.
-func TestOneAddressGetsHalfOfTheSlotsForStatements(t *testing.T) {
+func TestOneAddressCanUseAtMostHalfOfTheLimitOnConcurrentSubmissions(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	flooder := netip.MustParseAddr("192.0.2.1")
@@ -114,7 +114,7 @@ type deadlineRecorder struct{ *httptest.ResponseRecorder }
 
 func (deadlineRecorder) SetReadDeadline(time.Time) error { return nil }
 
-func TestUseOfConnectionsShows(t *testing.T) {
+func TestListenerReportsConnectionLimitUsage(t *testing.T) {
 	var front *Listener
 	s := newTestBroker(t, nil, func(_ *Server, l *Listener) {
 		front = l

@@ -33,7 +33,7 @@ func (c writeNotifier) Write(b []byte) (int, error) {
 
 // Ten thousand hosts that wait too long dial again. A broker that first finished the handshakes they gave up on would
 // never serve any of them in time.
-func TestNoHandshakeForCallersThatHungUp(t *testing.T) {
+func TestBrokerSkipsTLSHandshakeIfCallerHasHungUp(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -108,7 +108,7 @@ func (l *slowClose) Close() error {
 }
 
 // A new broker listens on its port again as soon as it has its first policy.
-func TestThePortIsFreeWhenRunReturns(t *testing.T) {
+func TestPortIsFreeAsSoonAsListenerHasStopped(t *testing.T) {
 	inner, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)})
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func (l *stopAtAccept) Accept() (_ net.Conn, err error) {
 }
 
 // Otherwise the caller waits for its timeout, instead of dialling again.
-func TestAConnectionThatArrivesAtTheStopIsClosed(t *testing.T) {
+func TestConnectionAcceptedDuringShutdownIsClosed(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +159,7 @@ func TestAConnectionThatArrivesAtTheStopIsClosed(t *testing.T) {
 	}
 }
 
-func TestAClosedQueueKeepsNoConnectionOpen(t *testing.T) {
+func TestClosedConnectionQueueKeepsNoConnectionOpen(t *testing.T) {
 	q := newQueue(nil)
 	var callers []net.Conn
 	for i := range connectionsInBacklog {

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestLoginAnswersOnlyWhoKnowsTheWholeRequestHash(t *testing.T) {
+func TestLoginEndpointRevealsGrantOnlyToCallerWhoKnowsFullRequestHash(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	id := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	view, err := s.clientOf("alice").Grant(t.Context(), string(id))
@@ -40,7 +40,7 @@ func TestLoginAnswersOnlyWhoKnowsTheWholeRequestHash(t *testing.T) {
 	}
 }
 
-func TestLoginLearnsWhyItsHostWouldRefuse(t *testing.T) {
+func TestLoginEndpointSaysWhyHostWouldRefuseTheLogin(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	view, err := s.clientOf("alice").Grant(t.Context(),
 		string(s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")))

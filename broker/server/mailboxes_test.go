@@ -29,7 +29,7 @@ func (s *testBroker) joinCodeWithLetter(letter string) invite.Line {
 	return line
 }
 
-func TestALineLeadsToItsPolicyAndLetterAndTakesOneReply(t *testing.T) {
+func TestHolderOfJoinCodeCanFetchPolicyAndJoinMessageAndReplyOnce(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	ctx := t.Context()
 	s.revise(func(*policy.Document) {})
@@ -70,7 +70,7 @@ func TestALineLeadsToItsPolicyAndLetterAndTakesOneReply(t *testing.T) {
 	}
 }
 
-func TestAnotherDeploymentAtTheAddressOfALineIsRefused(t *testing.T) {
+func TestJoinCodePointingAtAnotherDeploymentIsRefused(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	other := newTestBroker(t, nil, nil)
 	line := s.newJoinCode()
@@ -83,7 +83,7 @@ func TestAnotherDeploymentAtTheAddressOfALineIsRefused(t *testing.T) {
 	}
 }
 
-func TestTheSignatureThatCreatesAMailboxCoversTheLetter(t *testing.T) {
+func TestJoinMessageIsStoredOnlyIfSignatureCoversTheRequestBody(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	line := s.newJoinCode()
 	path := fmt.Sprintf("/v1/mailboxes/%s?expires=%d", line.Mailbox(), line.Expires)

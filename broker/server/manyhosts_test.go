@@ -24,7 +24,7 @@ func TestTheListOfHostsComesInPages(t *testing.T) {
 	}
 }
 
-func TestWaitingReportsTakeNoSlotOfPeople(t *testing.T) {
+func TestQueuedHostReportsDoNotBlockUserSubmissions(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = time.Hour })
 	for range maxReporting {
 		s.server.reporting.All <- struct{}{}

@@ -105,8 +105,9 @@ func (j *limitedBroker) mustRefuseWith(p statement.Proof, words string) {
 	}
 }
 
-// TestThreatMFACodeServesOnce uses a code in two statements, one after the other and at the same time.
-func TestThreatMFACodeServesOnce(t *testing.T) {
+// TestThreat_TOTPCodeWorksOnlyOnceEvenConcurrently uses a code in two statements, one after the other and at the same
+// time.
+func TestThreat_TOTPCodeWorksOnlyOnceEvenConcurrently(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	seed := j.enrolCodes("alice")
 	used := j.code(seed)
@@ -145,7 +146,7 @@ func TestThreatMFACodeServesOnce(t *testing.T) {
 }
 
 // A used recovery code, which the record shows, must not reset the count of wrong codes.
-func TestThreatMFARecoveryCodeServesOnceAndForgivesNothing(t *testing.T) {
+func TestThreat_UsedRecoveryCodeDoesNotResetTheCountOfWrongCodes(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	seed := j.enrolCodes("alice")
 	if answer := j.mustSubmit(j.requestWithCode("alice", seed.Recovery[4])); answer.Grant == nil {
@@ -159,9 +160,9 @@ func TestThreatMFARecoveryCodeServesOnceAndForgivesNothing(t *testing.T) {
 	j.mustRefuseWith(j.requestWithCode("alice", j.code(seed)), "TOTP is locked for")
 }
 
-// TestThreatMFABruteForceIsCountedByPerson files many wrong codes at once: five are checked, and nobody else is locked
-// out.
-func TestThreatMFABruteForceIsCountedByPerson(t *testing.T) {
+// TestThreat_TOTPBruteForceLocksOutOnlyTargetedUser files many wrong codes at once: five are checked, and nobody else
+// is locked out.
+func TestThreat_TOTPBruteForceLocksOutOnlyTargetedUser(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	seed := j.enrolCodes("alice")
 	erins := j.enrolCodes("erin")
@@ -215,8 +216,8 @@ func (j *limitedBroker) refusalsSince(from uint64) []*event.StatementRefused {
 	return all
 }
 
-// TestThreatMFAASeedIsReplacedOnlyWithItsOwnCode tries to enrol another seed with a stolen key.
-func TestThreatMFAASeedIsReplacedOnlyWithItsOwnCode(t *testing.T) {
+// TestThreat_ReplacingTOTPSecretRequiresCurrentCode tries to enrol another seed with a stolen key.
+func TestThreat_ReplacingTOTPSecretRequiresCurrentCode(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	first, err := totp.Generate(rand.Reader, "alice")
 	j.must(err)
@@ -244,7 +245,7 @@ func TestThreatMFAASeedIsReplacedOnlyWithItsOwnCode(t *testing.T) {
 }
 
 // The leader may be a broker that the policy listed after the seed was sealed.
-func TestSeedThatTheLeaderCannotOpenIsNoWrongCode(t *testing.T) {
+func TestUndecryptableTOTPSecretDoesNotCountAsWrongCode(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	seed := j.enrolCodes("alice")
 	other, _ := brokertest.PrivateKey(t)
@@ -276,8 +277,8 @@ func TestSeedThatTheLeaderCannotOpenIsNoWrongCode(t *testing.T) {
 	}
 }
 
-// TestApproversNeedACode approves without a code, with another person's, and with the approver's own.
-func TestApproversNeedACode(t *testing.T) {
+// TestApproversMustGiveTheirOwnTOTPCode approves without a code, with another person's, and with the approver's own.
+func TestApproversMustGiveTheirOwnTOTPCode(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) {
 		r.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 		r.PlainKey = false
@@ -301,8 +302,8 @@ func TestApproversNeedACode(t *testing.T) {
 		Request: other.Hash(), Verdict: statement.Deny}, "carol"))
 }
 
-// TestHoursApplyToTheStartOfTheWindow asks outside the role's hours, for now and for a window within them.
-func TestHoursApplyToTheStartOfTheWindow(t *testing.T) {
+// TestRoleHoursAreCheckedAgainstGrantStartTime asks outside the role's hours, for now and for a window within them.
+func TestRoleHoursAreCheckedAgainstGrantStartTime(t *testing.T) {
 	now := brokertest.Now().Std().UTC()
 	minute := (int(now.Weekday())+6)%7*24*60 + now.Hour()*60 + now.Minute()
 	begins := (minute + 120) % (7 * 24 * 60)
@@ -331,7 +332,7 @@ func (j *limitedBroker) seal(seed totp.Seed) []byte {
 
 // Somebody files alice's sealed seed as their own new one, or as hers with her stolen key, and guesses its first code
 // as often as they like: answers and events must be the same for a right code and a wrong one.
-func TestThreatMFACopiedSeedTestsNoCodes(t *testing.T) {
+func TestThreat_CopiedTOTPSecretCannotBeUsedToTestGuesses(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	seed := j.enrolCodes("alice")
 	copied := j.seal(seed)
@@ -364,7 +365,7 @@ func TestThreatMFACopiedSeedTestsNoCodes(t *testing.T) {
 
 // A recovery code that is typed while codes are locked, or where none is needed, stands in clear in the record: it must
 // not serve afterwards.
-func TestThreatMFARecoveryCodeInTheRecordIsUsedUp(t *testing.T) {
+func TestThreat_RecoveryCodeExposedInAuditLogIsInvalidated(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	seed := j.enrolCodes("alice")
 	p := j.deployment.SignRequest("alice", "db-admin", "db1", 600, j.deployment.Keys["alice"], func(r *statement.Request) {

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOneIPv6NetworkHoldsEveryStreamButNotEveryConnection(t *testing.T) {
+func TestOneIPv6NetworkCannotExhaustAllConnections(t *testing.T) {
 	p := newConnections(maxConnections, maxPerAddress)
 	outsider := p.add(idleConn{"[2001:db8:0:1::1]:1"})
 	var kept []*connection
@@ -34,7 +34,7 @@ func TestOneIPv6NetworkHoldsEveryStreamButNotEveryConnection(t *testing.T) {
 	}
 }
 
-func TestOneIPv6NetworkLeavesSlotsToOthers(t *testing.T) {
+func TestOneIPv6NetworkCannotExhaustRequestSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{slotWait: time.Second}
 		slots := newAddressSlots(4)
@@ -61,7 +61,7 @@ func TestOneIPv6NetworkLeavesSlotsToOthers(t *testing.T) {
 	})
 }
 
-func TestPoolEnrolmentsFromOneIPv6NetworkShareARate(t *testing.T) {
+func TestPoolEnrolmentsFromOneIPv6NetworkShareRateLimit(t *testing.T) {
 	p := &brokertest.Pools{Cloud: brokertest.NewProvider(t, "cloud")}
 	p.PoolKey, _ = brokertest.PrivateKey(t)
 	s := newTestBroker(t, p.AddTo, nil)

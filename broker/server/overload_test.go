@@ -71,7 +71,7 @@ func fill(slots chan struct{}) (empty func()) {
 }
 
 // Each step exhausts one more limit. That kind of work is turned away and counted, and the next kind still succeeds.
-func TestWorkIsShedInOrderAndResumes(t *testing.T) {
+func TestOverloadedBrokerShedsLoadInPriorityOrderAndRecovers(t *testing.T) {
 	t.Parallel()
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 200 * time.Millisecond })
 	want := map[string]uint64{}

@@ -50,7 +50,7 @@ func TestAHostGetsOnlyTheRevisionsThatItMayLack(t *testing.T) {
 	}
 }
 
-func TestAJoinShowsItsProgressInAHistoryOfManyRevisions(t *testing.T) {
+func TestJoinShowsProgressWhileFetchingLongPolicyHistory(t *testing.T) {
 	t.Parallel()
 	s := newTestBroker(t, nil, nil)
 	away := s.joinAs("alice")

@@ -53,7 +53,7 @@ func takePasskeys(doc *policy.Document) {
 	doc.Roles["db-admin"] = role
 }
 
-func TestPhoneApprovesAndRevokesUntilItIsBlocked(t *testing.T) {
+func TestPasskeyCanApproveAndRevokeUntilBlocked(t *testing.T) {
 	s := newTestBroker(t, func(doc *policy.Document) {
 		takePasskeys(doc)
 		role := doc.Roles["db-admin"] // only a leader that knows the passkey checks the hours
@@ -107,7 +107,7 @@ func TestPhoneApprovesAndRevokesUntilItIsBlocked(t *testing.T) {
 	}
 }
 
-func TestThreatPageReadsNoRecordWithAnAuditorsPasskey(t *testing.T) {
+func TestThreat_AuditorsPasskeyCannotReadAuditLog(t *testing.T) {
 	s := newTestBroker(t, takePasskeys, nil)
 	ctx := t.Context()
 	dep := s.deployment

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/brokertest"
 )
 
-func TestThreatPastRequestsGoByTheSubjectAndNotTheName(t *testing.T) {
+func TestThreat_PastRequestsAreMatchedBySSOSubjectNotName(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	zoe := d.logIn("zoe@corp", "id-zoe", "dba")

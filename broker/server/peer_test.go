@@ -33,7 +33,7 @@ func (d *unsureLeader) ReadLinearizableAsLeader(ctx context.Context, fn func(*fs
 }
 
 // A leader may need the very broker that asks before it can be sure to lead.
-func TestPeerSumNeedsNoLeader(t *testing.T) {
+func TestBrokerServesAuditLogHashToPeersEvenWithoutALeader(t *testing.T) {
 	d := &unsureLeader{}
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
 		d.s = server

@@ -12,7 +12,7 @@ import (
 
 // mallory resumes a stream far back in a log whose requests the state has dropped. While a view is open no command is
 // applied, so a stream that read the log inside one would stop the cluster.
-func TestThreatStreamReadsNoLogWhileItBlocksTheState(t *testing.T) {
+func TestThreat_StreamDoesNotReadAuditLogWhileHoldingStateLock(t *testing.T) {
 	const requests = 300
 	reads := 0
 	inView := false

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOnlyWhatALeaderSawOfASilenceDropsAHost(t *testing.T) {
+func TestSilentPoolHostIsRemovedOnlyAfterLeaderHasWaitedTheFullTimeout(t *testing.T) {
 	p := &brokertest.Pools{Cloud: brokertest.NewProvider(t, "cloud")}
 	p.PoolKey, _ = brokertest.PrivateKey(t)
 	s := newTestBroker(t, p.AddTo, nil)

@@ -39,7 +39,7 @@ func (s *testBroker) wantNothingPrivate(what, answer string) {
 	}
 }
 
-func TestNoRouteShowsAStrangerThePolicyOrAHash(t *testing.T) {
+func TestNoRouteLeaksPrivatePolicyOrItsHashToAnonymousCaller(t *testing.T) {
 	s := newPrivateBroker(t)
 	unknown := statement.Hash{1}.String()
 	values := strings.NewReplacer("{hash}", unknown, "{id}", unknown, "{", "", "...}", "", "}", "")
@@ -49,7 +49,7 @@ func TestNoRouteShowsAStrangerThePolicyOrAHash(t *testing.T) {
 	}
 }
 
-func TestRefusalsShowAnotherDeploymentNeitherThePolicyNorAHash(t *testing.T) {
+func TestRefusalsDoNotLeakPrivatePolicyToAnotherDeployment(t *testing.T) {
 	s := newPrivateBroker(t)
 	other := brokertest.New(t, nil)
 	messages := map[string]statement.Proof{
@@ -72,7 +72,7 @@ func TestRefusalsShowAnotherDeploymentNeitherThePolicyNorAHash(t *testing.T) {
 	}
 }
 
-func TestAnOldProgramIsToldToUpgradeOnlyFromPolicyVersion9(t *testing.T) {
+func TestOldClientIsToldToUpgradeOnlyOncePolicyIsPrivate(t *testing.T) {
 	s := newTestBroker(t, func(doc *policy.Document) { doc.V = 8 }, nil)
 	release070 := http.Header{api.HeaderRules: {"10"}}
 	if status, answer := s.request(http.MethodGet, "/v1/policy?after=0", release070, nil); status != http.StatusOK {
@@ -89,7 +89,7 @@ func TestAnOldProgramIsToldToUpgradeOnlyFromPolicyVersion9(t *testing.T) {
 	}
 }
 
-func TestAPrivatePolicyIsServedToKnownCallersAndForAnyRevisionsHash(t *testing.T) {
+func TestPrivatePolicyIsServedOnlyIfCallerIsKnownOrHasARevisionsHash(t *testing.T) {
 	s := newPrivateBroker(t)
 	s.revise(func(*policy.Document) {})
 	chain := s.deployment.Chain
@@ -124,7 +124,7 @@ func TestAPrivatePolicyIsServedToKnownCallersAndForAnyRevisionsHash(t *testing.T
 	}
 }
 
-func TestAClientThatKnowsNoCurrentBrokerKeyReadsAPrivatePolicy(t *testing.T) {
+func TestClientWithOutdatedBrokerKeysCanFetchPrivatePolicy(t *testing.T) {
 	s := newPrivateBroker(t)
 	old := brokertest.New(t, nil).Chain.Current()
 	client := s.client(api.Config{Policy: old, Address: s.address, Known: s.deployment.Chain.Deployment()})
@@ -135,7 +135,7 @@ func TestAClientThatKnowsNoCurrentBrokerKeyReadsAPrivatePolicy(t *testing.T) {
 	}
 }
 
-func TestAServerWithAnotherKeyLearnsNoHashAndCannotPassTheProofOn(t *testing.T) {
+func TestImpostorBrokerCannotLearnPolicyHashOrReplayClientProof(t *testing.T) {
 	s := newPrivateBroker(t)
 	chain := s.deployment.Chain
 	key, _ := brokertest.PrivateKey(t)

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestARotationKeepsNobodyWaitingAndIsInTheRecord(t *testing.T) {
+func TestProviderKeyRotationIsPickedUpAtOnceAndAudited(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	before := d.logIn("zoe@corp", "id-zoe", "dba")
@@ -47,7 +47,7 @@ func TestARotationKeepsNobodyWaitingAndIsInTheRecord(t *testing.T) {
 	}))
 }
 
-func TestKeysAreFetchedEveryHourAndRecordedIfTheyChanged(t *testing.T) {
+func TestProviderKeysAreFetchedHourlyAndLoggedOnlyIfChanged(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	for hour, recorded := range []uint64{0, 1} {
@@ -63,7 +63,7 @@ func TestKeysAreFetchedEveryHourAndRecordedIfTheyChanged(t *testing.T) {
 	}
 }
 
-func TestThreatUnknownKeysCauseFewFetches(t *testing.T) {
+func TestThreat_TokensWithUnknownKeysCannotFloodIdentityProvider(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	events := d.events()
@@ -94,7 +94,7 @@ func TestThreatUnknownKeysCauseFewFetches(t *testing.T) {
 	d.mustSubmit(d.startJob().requests())
 }
 
-func TestWithTheProviderDownOnlyUnknownKeysFail(t *testing.T) {
+func TestOnlyTokensWithUnknownSigningKeysFailWhileProviderIsDown(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	known := d.logIn("zoe@corp", "id-zoe", "dba")
@@ -122,7 +122,7 @@ func TestWithTheProviderDownOnlyUnknownKeysFail(t *testing.T) {
 	}
 }
 
-func TestOnlyANewTokenOfAPoolHostNeedsTheCloud(t *testing.T) {
+func TestPoolHostNeedsItsIdentityProviderOnlyToEnrolWithANewToken(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	d.revise(func(doc *policy.Document) {

@@ -212,8 +212,8 @@ func (h reconnection) String() string {
 	return fmt.Sprint(h.hosts, " hosts that missed ", h.missed, " events")
 }
 
-// TestAllHostsReconnectAtOnce checks that every host gets a beat, whatever it missed.
-func TestAllHostsReconnectAtOnce(t *testing.T) {
+// TestEveryHostGetsHeartbeatAfterMassReconnect checks that every host gets a beat, whatever it missed.
+func TestEveryHostGetsHeartbeatAfterMassReconnect(t *testing.T) {
 	all := reconnections(400)
 	if !soak.On {
 		all = []reconnection{{30, 50, 10}, {30, 50, 0}}

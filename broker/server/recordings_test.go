@@ -59,7 +59,7 @@ func (m *accessTable) callRecordingRoute(ctx context.Context, route api.Route, c
 	return "ok", err
 }
 
-func TestAHostStoresOnlyItsOwnWholePieces(t *testing.T) {
+func TestHostCanUploadOnlyItsOwnIntactRecordingChunks(t *testing.T) {
 	s := newTestBroker(t, brokertest.WithRecordings, nil)
 	own := s.deployment.Header("db1", "")
 	db1 := s.hostSigner("db1")
@@ -90,7 +90,7 @@ func TestAHostStoresOnlyItsOwnWholePieces(t *testing.T) {
 	s.must(err)
 }
 
-func TestAuditorsGetEachPieceOnceAcrossPages(t *testing.T) {
+func TestAuditorsGetEachRecordingChunkOnceAcrossPages(t *testing.T) {
 	s := newTestBroker(t, brokertest.WithRecordings, nil)
 	header := s.deployment.Header("db1", "")
 	host := s.hostClient("db1")
@@ -110,7 +110,7 @@ func TestAuditorsGetEachPieceOnceAcrossPages(t *testing.T) {
 	}
 }
 
-func TestPiecesAreTakenOnceAPolicyHasHadRecordings(t *testing.T) {
+func TestRecordingChunksAreAcceptedOnlyIfPolicyEverEnabledRecordings(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	piece := s.deployment.Chunk(s.deployment.Header("db1", ""), 1, 10, s.hostSigner("db1"))
 	if err := s.hostClient("db1").PutPiece(t.Context(), piece); broker.KindOf(err) != broker.Denied {
@@ -136,7 +136,7 @@ func TestActivityHasTheHashesOfRecordings(t *testing.T) {
 	}
 }
 
-func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
+func TestCopyingRecordingsFromPeersResumesAfterFullQuotaIsRaised(t *testing.T) {
 	s := newTestBroker(t, brokertest.WithRecordings, nil)
 	header := s.deployment.Header("db1", "")
 	for number := range uint64(5) {
@@ -186,7 +186,7 @@ func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
 	}
 }
 
-func TestTheOnlyBrokerDeletesNoRecordingsByItsOwnClockAlone(t *testing.T) {
+func TestSingleBrokerDeletesExpiredRecordingsOnlyAfterItsClockIsConfirmed(t *testing.T) {
 	now := brokertest.Now().Add(-40 * statement.Day)
 	store, err := recordingstore.Open(recordingstore.Config{Dir: t.TempDir(), Now: func() statement.Time { return now },
 		Log: slog.New(slog.DiscardHandler)})

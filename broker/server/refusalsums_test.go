@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestRefusalsPastTheDailyBudgetAreSummedUp(t *testing.T) {
+func TestRefusalsOverTheDailyLimitAreLoggedOnlyAsASummary(t *testing.T) {
 	s := newTestBroker(t, func(doc *policy.Document) { doc.DailyBudget.Key = 100_000 }, nil)
 	refused := func() (isRecorded bool) {
 		before := s.events()

@@ -32,7 +32,7 @@ func (s *testBroker) identityOf(name statement.HostName) statement.Key {
 
 // A removed host gets the removal at once on an open stream, and whenever it connects again, wherever its stream
 // begins. When another machine has its name by then, it gets nothing of that machine's grants.
-func TestRemovedHostGetsOnlyItsRemoval(t *testing.T) {
+func TestRemovedHostReceivesOnlyItsRemovalNotice(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	gone := s.hostClient("db1")
@@ -99,7 +99,7 @@ func (c *blockedEvents) Events(index uint64, limit int) ([][]byte, <-chan struct
 }
 
 // The first beat is due when a host is removed while its stream opens. It must not follow the removal either.
-func TestNoBeatFollowsARemoval(t *testing.T) {
+func TestNoHeartbeatIsSentAfterHostRemoval(t *testing.T) {
 	events := &blockedEvents{}
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
 		events.Cluster = server.cluster
@@ -124,8 +124,8 @@ func TestNoBeatFollowsARemoval(t *testing.T) {
 	}
 }
 
-// TestHostsShowRemovalsAndNewKeys checks that people get both as they were signed.
-func TestHostsShowRemovalsAndNewKeys(t *testing.T) {
+// TestHostListIncludesSignedRemovalsAndKeyChanges checks that people get both as they were signed.
+func TestHostListIncludesSignedRemovalsAndKeyChanges(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	removal := s.removalOf("web1")
 	s.mustSubmit(removal)

@@ -44,7 +44,7 @@ func TestBrokersFilterRequestsAndGrants(t *testing.T) {
 	}
 }
 
-func TestActivityCanLeaveOutTheReportsOfTheEnd(t *testing.T) {
+func TestActivityEndpointCanOmitReportsThatAGrantEnded(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	s.submitRuns("db1", grant, 0, 2, "")
@@ -59,7 +59,7 @@ func TestActivityCanLeaveOutTheReportsOfTheEnd(t *testing.T) {
 	}
 }
 
-func TestBrokersNeedNotReadTheEndsOfAGrantByLabel(t *testing.T) {
+func TestHistoryOfGrantSelectingHostsByLabelCanOmitTheirEndReports(t *testing.T) {
 	s := newTestBroker(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
 		role.ByLabel = true

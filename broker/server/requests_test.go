@@ -14,7 +14,7 @@ import (
 
 // An approver sees where a request came from, how much of the budget is used, and whether it is the person's first for
 // the role, also once the state has dropped the one before.
-func TestApproverSeesSourceBudgetAndFirstRequest(t *testing.T) {
+func TestApproverSeesWhereARequestCameFromAndWhetherItIsTheUsersFirst(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) {
 		r.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 		r.PlainKey = false
@@ -63,7 +63,7 @@ func TestApproverSeesSourceBudgetAndFirstRequest(t *testing.T) {
 }
 
 // Reviews and renewals are shown until somebody has closed them.
-func TestReviewsAndRenewalsAreShownToWhoMayCloseThem(t *testing.T) {
+func TestOpenAccessReviewsAreShownOnlyToUsersWhoCanCloseThem(t *testing.T) {
 	ends := brokertest.Now() + 3600
 	s := newTestBroker(t, func(doc *policy.Document) {
 		fire := doc.Roles["db-admin"]
@@ -108,8 +108,8 @@ func TestReviewsAndRenewalsAreShownToWhoMayCloseThem(t *testing.T) {
 	}
 }
 
-// TestWhoamiShowsTheStateOfCodes asks before codes are enrolled, afterwards, and while they are locked.
-func TestWhoamiShowsTheStateOfCodes(t *testing.T) {
+// TestWhoamiShowsTOTPEnrolmentAndLockout asks before codes are enrolled, afterwards, and while they are locked.
+func TestWhoamiShowsTOTPEnrolmentAndLockout(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	factor := func() api.FactorView {
 		t.Helper()

@@ -18,7 +18,7 @@ func (s *testBroker) restore() statement.Proof {
 }
 
 // A restore begins on the brokers' disks: nobody can file one, operators included.
-func TestRestoreCannotBeFiled(t *testing.T) {
+func TestRestoreCannotBeSubmittedThroughAPI(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	before := s.events()
 	s.mustRefuse(s.restore(), broker.Denied)
@@ -29,7 +29,7 @@ func TestRestoreCannotBeFiled(t *testing.T) {
 
 // A host must get the restore before any dossier or beat, wherever its stream begins: what it learned before may be
 // missing from the record.
-func TestHostStreamBeginsWithTheRestore(t *testing.T) {
+func TestHostIsToldOfARestoreFromBackupBeforeAnyOtherUpdate(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	restore := s.restore()

@@ -47,9 +47,9 @@ func (j *limitedBroker) post(key ed25519.PrivateKey, headers map[string]string, 
 	return answer.StatusCode, string(output)
 }
 
-// TestThreatSourceAddressIsNotTheCallersClaim claims an address of the role's network as every kind of caller. Only
+// TestThreat_OnlyBrokersCanForwardSourceAddress claims an address of the role's network as every kind of caller. Only
 // brokers are believed.
-func TestThreatSourceAddressIsNotTheCallersClaim(t *testing.T) {
+func TestThreat_OnlyBrokersCanForwardSourceAddress(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) { r.Networks = []string{"192.0.2.0/24"} })
 	stranger, _ := brokertest.PrivateKey(t)
 	host := j.hosts["web1"]

@@ -166,7 +166,7 @@ func (d *directoryBroker) blockSubject(of statement.Person, subject string) {
 		Of: of, Issuer: "corp", Subject: subject, Why: "left"}, "dave"))
 }
 
-func TestReadsBySignIn(t *testing.T) {
+func TestSSOUsersCanReadWhatTheirGroupsAllow(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	ctx := t.Context()
@@ -213,7 +213,7 @@ func TestReadsBySignIn(t *testing.T) {
 	}
 }
 
-func TestThreatANamesakeReadsNothing(t *testing.T) {
+func TestThreat_SSOUserWithListedUsersNameCannotReadTheirData(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	ctx := t.Context()
@@ -246,7 +246,7 @@ func TestThreatANamesakeReadsNothing(t *testing.T) {
 	}
 }
 
-func TestAStreamEndsWithItsSignIn(t *testing.T) {
+func TestStreamEndsWhenSSOSessionBecomesInvalid(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	for n, end := range []struct {
@@ -275,7 +275,7 @@ func TestAStreamEndsWithItsSignIn(t *testing.T) {
 	}
 }
 
-func TestAHostGetsTheEndOfABlockedSubjectsGrant(t *testing.T) {
+func TestHostReceivesGrantEndWhenSSOUserIsBlocked(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	id := d.logIn("zoe@corp", "id-zoe", "dba").granted()
@@ -287,7 +287,7 @@ func TestAHostGetsTheEndOfABlockedSubjectsGrant(t *testing.T) {
 	}
 }
 
-func TestThreatAProvidersWordLocksNobodysCodes(t *testing.T) {
+func TestThreat_SSOLoginCannotTriggerListedUsersTOTPLockout(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	seed := d.enrolCodes("alice")
@@ -301,7 +301,7 @@ func TestThreatAProvidersWordLocksNobodysCodes(t *testing.T) {
 	d.mustSubmit(d.requestWithCode("alice", d.code(seed)))
 }
 
-func TestTheRateOfSignInsIsCountedBySubject(t *testing.T) {
+func TestSSOUsersAreRateLimitedBySubject(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	id := d.logIn("zoe@corp", "id-zoe", "dba").granted()
@@ -317,7 +317,7 @@ func TestTheRateOfSignInsIsCountedBySubject(t *testing.T) {
 	d.mustSubmit(d.logIn("max@corp", "id-max", "dba").requests())
 }
 
-func TestThreatSignInsWithoutRightsDoNotFillTheRecord(t *testing.T) {
+func TestThreat_SSOUsersWithoutRightsCannotFloodAuditLog(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	d.blockSubject("zoe@corp", "id-zoe")
@@ -338,7 +338,7 @@ func TestThreatSignInsWithoutRightsDoNotFillTheRecord(t *testing.T) {
 	d.logIn("max@corp", "id-max", "dba").granted()
 }
 
-func TestSignInsLeaveStreamsForHosts(t *testing.T) {
+func TestSSOUsersCannotExhaustStreamsNeededByHosts(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	for n := range watchersSignedIn {

@@ -35,8 +35,9 @@ func (s *testBroker) request(method, target string, header http.Header, body io.
 	return response.StatusCode, string(output)
 }
 
-// TestMalformedStatementsAreOnlyCounted posts bodies that are no well-signed statement. None may leave an event.
-func TestMalformedStatementsAreOnlyCounted(t *testing.T) {
+// TestMalformedMessagesAreCountedButNotWrittenToAuditLog posts bodies that are no well-signed statement. None may leave
+// an event.
+func TestMalformedMessagesAreCountedButNotWrittenToAuditLog(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	good, err := json.Marshal(s.deployment.SignRequest("alice", "web-deploy", "web1", 60, brokertest.Key(t), nil))
 	s.must(err)
@@ -103,8 +104,8 @@ func readHead(head statement.Head) statement.Head {
 	return head
 }
 
-// TestEveryRouteHasOneSpelling asks for the same things with other paths, methods and queries.
-func TestEveryRouteHasOneSpelling(t *testing.T) {
+// TestNonCanonicalPathsMethodsAndQueriesAreRefused asks for the same things with other paths, methods and queries.
+func TestNonCanonicalPathsMethodsAndQueriesAreRefused(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	for name, ask := range map[string]struct {
 		method, target string
@@ -147,8 +148,8 @@ func TestEveryRouteHasOneSpelling(t *testing.T) {
 	}
 }
 
-// TestStatementCountsOnce files the same bytes many times at once.
-func TestStatementCountsOnce(t *testing.T) {
+// TestConcurrentDuplicateSubmissionsAreAppliedOnce files the same bytes many times at once.
+func TestConcurrentDuplicateSubmissionsAreAppliedOnce(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	ask := s.deployment.SignRequest("alice", "web-deploy", "web1", 60, brokertest.Key(t), nil)
 	first := s.mustSubmit(ask)

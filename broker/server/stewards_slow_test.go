@@ -7,7 +7,7 @@ import (
 )
 
 // The chain of a large deployment soon fits into no answer. Brokers send it in parts, to clients and to each other.
-func TestALongChainOfLargePoliciesIsSentInParts(t *testing.T) {
+func TestLongHistoryOfLargePoliciesIsSentInParts(t *testing.T) {
 	t.Parallel()
 	s := newTestBroker(t, nil, nil)
 	away := s.joinAs("alice")

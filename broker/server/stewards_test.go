@@ -73,7 +73,7 @@ func TestCustodiansReplaceStewardsInALargePolicy(t *testing.T) {
 	}
 }
 
-func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T) {
+func TestClientsAndHostsAdoptCustodiansRevisionOnceAStewardAlsoSignsIt(t *testing.T) {
 	s, doc := withCustodians(t, 3600)
 	clients := map[string]*client.Client{"saw the announcement": s.joinAs("alice"), "was away": s.joinAs("bob")}
 	open, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)

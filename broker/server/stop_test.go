@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestThreatOneStewardStopsOnlyTheStewardsWaitingRevision(t *testing.T) {
+func TestThreat_OneStewardCanCancelAPendingRevisionUnlessCustodiansSignedIt(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	d := s.deployment
 	s.revise(func(doc *policy.Document) {
@@ -36,7 +36,7 @@ func TestThreatOneStewardStopsOnlyTheStewardsWaitingRevision(t *testing.T) {
 }
 
 // The backup lacks both the waiting revision and its stop, and hosts that have the stop submit it.
-func TestRestoredBrokersAcceptAStopThatTheyLost(t *testing.T) {
+func TestRestoredBrokersAcceptARevisionCancellationThatTheBackupLacks(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	d := s.deployment
 	s.revise(func(doc *policy.Document) {

@@ -24,8 +24,9 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// TestAuditorsStreamResumesExactly closes the stream after each event while the log grows. Each event must come once.
-func TestAuditorsStreamResumesExactly(t *testing.T) {
+// TestAuditorStreamResumesWithoutGapsOrDuplicates closes the stream after each event while the log grows. Each event
+// must come once.
+func TestAuditorStreamResumesWithoutGapsOrDuplicates(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	s.grant("erin", "web-deploy", "web1", brokertest.Key(t))
@@ -53,8 +54,8 @@ func TestAuditorsStreamResumesExactly(t *testing.T) {
 	}
 }
 
-// TestPersonsStreamHasTheirEvents compares the streams of several people with the log.
-func TestPersonsStreamHasTheirEvents(t *testing.T) {
+// TestUserStreamContainsOnlyEventsConcerningThatUser compares the streams of several people with the log.
+func TestUserStreamContainsOnlyEventsConcerningThatUser(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	s.grant("erin", "web-deploy", "web1", brokertest.Key(t))
@@ -93,7 +94,7 @@ func TestPersonsStreamHasTheirEvents(t *testing.T) {
 }
 
 // An approval that comes after the denial is in the audit log, and would complete a proof of the grant.
-func TestHostsHearOfADenial(t *testing.T) {
+func TestHostStreamIncludesDenials(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	before := s.events() - 1
 	request := s.deployment.SignRequest("alice", "db-admin", "db1", 60, brokertest.Key(t), nil)
@@ -109,9 +110,9 @@ func TestHostsHearOfADenial(t *testing.T) {
 	}
 }
 
-// TestHostsStreamHasWhatItNeedsToJudge follows db1 through a grant, its revocation, a withdrawal and a policy, and then
-// starts again like a host that lost its disk.
-func TestHostsStreamHasWhatItNeedsToJudge(t *testing.T) {
+// TestHostStreamDeliversPoliciesGrantProofsAndRevocations follows db1 through a grant, its revocation, a withdrawal and
+// a policy, and then starts again like a host that lost its disk.
+func TestHostStreamDeliversPoliciesGrantProofsAndRevocations(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	stream, err := watchAsHost(t.Context(), s.hostClient("db1"), nil)
 	s.must(err)
@@ -163,8 +164,8 @@ func TestHostsStreamHasWhatItNeedsToJudge(t *testing.T) {
 	}
 }
 
-// TestHostsStreamResumesExactly closes the stream after each frame.
-func TestHostsStreamResumesExactly(t *testing.T) {
+// TestHostStreamResumesWithoutGapsOrDuplicates closes the stream after each frame.
+func TestHostStreamResumesWithoutGapsOrDuplicates(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	start := s.events() - 1
 	var want []broker.Stem
@@ -320,7 +321,7 @@ func (c *hostReads) ReadLinearizableForHost(ctx context.Context, fn func(*fsm.St
 	return c.Cluster.ReadLinearizableForHost(ctx, fn)
 }
 
-func TestOnlyHostsWaitInTheHostsQueue(t *testing.T) {
+func TestOnlyHostsHaveToQueueWhenTheyOpenAnEventStream(t *testing.T) {
 	reads := &hostReads{}
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
 		reads.Cluster = server.cluster
@@ -344,7 +345,7 @@ func TestOnlyHostsWaitInTheHostsQueue(t *testing.T) {
 
 // mallory opens a stream in alice's name. Until the broker has verified whose it is, it must not count towards alice's
 // few streams.
-func TestThreatForgedWatchCountsForNobody(t *testing.T) {
+func TestThreat_ForgedStreamDoesNotCountAgainstVictimsLimit(t *testing.T) {
 	taken := 0
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
 		server.cluster = viewHook{server.cluster, func() {
@@ -364,7 +365,7 @@ func TestThreatForgedWatchCountsForNobody(t *testing.T) {
 
 // The broker is stopped for a minute right after it has looked at the state, as SIGSTOP may. The beat that follows must
 // not be newer than that look.
-func TestBeatIsNoNewerThanTheStateItShows(t *testing.T) {
+func TestHeartbeatTimestampIsNoNewerThanTheStateThatItDescribes(t *testing.T) {
 	var frozen atomic.Int64
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
 		server.now = func() statement.Time { return brokertest.Now() + statement.Time(frozen.Load()) }
@@ -405,7 +406,7 @@ func (c *laggingCluster) Events(index uint64, limit int) ([][]byte, <-chan struc
 
 // A broker that is behind must not send a beat before the revocation: the host would take it as proof that nothing has
 // ended.
-func TestBeatComesAfterAcknowledgedEvents(t *testing.T) {
+func TestLaggingBrokerSendsARevocationBeforeItsNextHeartbeat(t *testing.T) {
 	behind := &laggingCluster{}
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
 		behind.Cluster = server.cluster

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 )
 
-func TestOtherWorkDoesNotWaitBehindAllStreams(t *testing.T) {
+func TestStreamFanOutDoesNotStarveOtherGoroutines(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
 		const streams = 100 * streamsAtOnce

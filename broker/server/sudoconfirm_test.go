@@ -18,7 +18,7 @@ func commandRequestReport(code statement.AskCode, account statement.Account) sta
 
 // Device codes are phished: mallory runs a command on a host and sends alice the code to confirm. For everybody but
 // mallory the answer is the same as for a code that was never made.
-func TestThreatPhishedAskCodeServesOnlyItsAccount(t *testing.T) {
+func TestThreat_SudoConfirmationCodeWorksOnlyForItsOwnAccount(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.submitReport("db1", commandRequestReport(requestCode, "mallory"))
 	_, guessed := s.clientOf("alice").Ask(t.Context(), "00000000")

@@ -18,8 +18,9 @@ import (
 	"pim-ssh/cluster/nodetest"
 )
 
-// TestSweepRecordsOnlyWhatHasEnded moves the clock past a request's expiry on a real cluster of one.
-func TestSweepRecordsOnlyWhatHasEnded(t *testing.T) {
+// TestPeriodicExpiryCheckLogsOnlyRequestsThatHaveExpired moves the clock past a request's expiry on a real cluster of
+// one.
+func TestPeriodicExpiryCheckLogsOnlyRequestsThatHaveExpired(t *testing.T) {
 	d := brokertest.New(t, nil)
 	now := brokertest.Now()
 	clock := func() statement.Time { return now }
@@ -91,8 +92,8 @@ func (p testCluster) Propose(_ context.Context, command fsm.Command) (fsm.Outcom
 	return decided.Outcome, err
 }
 
-// TestSweepChecksTheHoursOfAScheduledStart has one grant start within its role's hours, and one outside them.
-func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
+// TestScheduledGrantStartIsCheckedAgainstRoleHours has one grant start within its role's hours, and one outside them.
+func TestScheduledGrantStartIsCheckedAgainstRoleHours(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	must(t, err)
 	start := brokertest.Now() - brokertest.Now()%60 + 115 // the sweep comes in the next minute, which must not count

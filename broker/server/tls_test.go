@@ -32,7 +32,7 @@ func TestClientRefusesAnUnlistedBroker(t *testing.T) {
 }
 
 // In TLS 1.3 a client learns of a refusal only after its own Finished, so each attempt also reads.
-func TestHandshakeByKeyAndProtocol(t *testing.T) {
+func TestOnlyABrokersKeyCanOpenARaftConnectionOverTLS(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	pins := []statement.Key{s.deployment.Chain.Current().Brokers["b1"].Identity}
 	own := func(name string) *tls.Certificate {

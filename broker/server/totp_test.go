@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// TestCode judges codes as one of two brokers, and as one that came later.
-func TestCode(t *testing.T) {
+// TestTOTPCheckAcceptsOnlyValidCodesForUsersOwnSecret judges codes as one of two brokers, and as one that came later.
+func TestTOTPCheckAcceptsOnlyValidCodesForUsersOwnSecret(t *testing.T) {
 	private, signer := brokertest.PrivateKey(t)
 	later, _ := brokertest.PrivateKey(t)
 	seed, err := totp.Generate(rand.Reader, "alice")

@@ -20,7 +20,7 @@ import (
 )
 
 // alice has enrolled when the policy lists b2. Somebody with b2's key leads.
-func TestSeedFollowsANewBroker(t *testing.T) {
+func TestTOTPSecretIsReencryptedForNewBroker(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		asksB1, hasOldKey bool
 		left              int

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAccountsOfDirectories(t *testing.T) {
+func TestParseAccountAcceptsDirectoryNamesAndRefusesUnsafeOnes(t *testing.T) {
 	for _, name := range []string{"alice.smith", "alice@corp.example", `CORP\alice`, "ALICE", "o'brien@corp.example",
 		"josé", "4711a", strings.Repeat("a", statement.MaxAccount)} {
 		if account, err := statement.ParseAccount(name); err != nil || account.IsPlain() {
@@ -22,7 +22,7 @@ func TestAccountsOfDirectories(t *testing.T) {
 	}
 }
 
-func TestOnlyPlainAccountsGoUnquotedIntoSudoers(t *testing.T) {
+func TestAccountNameIsQuotedInSudoersIfItHasCapitals(t *testing.T) {
 	for account, want := range map[statement.Account]string{"postgres": "postgres", "ADMIN": `"ADMIN"`} {
 		if got := account.Sudoers(); got != want {
 			t.Errorf("got %s, want %s", got, want)

@@ -14,7 +14,7 @@ func aBatch() Report {
 		}}
 }
 
-func TestEachReportOfABatchIsOneThatCouldBeSentAlone(t *testing.T) {
+func TestEachReportInABatchIsAlsoValidOnItsOwn(t *testing.T) {
 	batch := aBatch()
 	var places []int
 	for place, r := range batch.Each() {
@@ -33,7 +33,7 @@ func TestEachReportOfABatchIsOneThatCouldBeSentAlone(t *testing.T) {
 	}
 }
 
-func TestABatchHoldsOnlyRoutineReportsOfOneGrant(t *testing.T) {
+func TestReportBatchWithAnInvalidOrNestedReportIsRefused(t *testing.T) {
 	full := aBatch()
 	full.Batch = slices.Repeat(full.Batch[:1], MaxBatch)
 	if full.checkContent() != nil {

@@ -45,7 +45,7 @@ func exitReport(items ...string) statement.Report {
 	})
 }
 
-func TestEntryReportsHaveOnlyTheirFields(t *testing.T) {
+func TestBreakGlassReportsWithInvalidFieldsAreRefused(t *testing.T) {
 	recording := fmt.Sprint(statement.ItemRecording, "/var/log/a: b/00/01: ", statement.HashOf(nil))
 	many := make([]string, statement.MaxEntered+1)
 	for i := range many {
@@ -122,7 +122,7 @@ func TestEntryReportsHaveOnlyTheirFields(t *testing.T) {
 	}
 }
 
-func TestReportCustodians(t *testing.T) {
+func TestBreakGlassReportListsCustodianNamesAndFingerprints(t *testing.T) {
 	want := []statement.Custodian{{Name: "c1", Fingerprint: signtest.Public(signtest.Ed25519("c1")).Fingerprint()},
 		{Name: "c2", Fingerprint: signtest.Public(signtest.Ed25519("c2")).Fingerprint()}}
 	if got := breakglassReport(func(*statement.Report) {}).Custodians(); !slices.Equal(got, want) {

@@ -16,7 +16,7 @@ func oneCommand() statement.Request {
 	return r
 }
 
-func TestACommandIsForOneAccountOnOneHostNow(t *testing.T) {
+func TestRequestForOneCommandMustNameOneAccountOnOneHost(t *testing.T) {
 	const scope = "one named host, starts now, and extends no grant"
 	text := func(s string) func(*statement.Request) { return func(r *statement.Request) { r.Command.Text = s } }
 	for name, c := range map[string]struct {

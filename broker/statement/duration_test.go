@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestDurationsAreWrittenInBothForms(t *testing.T) {
+func TestDurationsCanBeFormattedInMixedUnitsOrInOneUnit(t *testing.T) {
 	for d, want := range map[statement.Seconds][2]string{
 		0: {"0s", "0s"}, 45: {"45s", "45s"}, 90: {"1m30s", "90s"}, 5400: {"1h30m", "90m"}, 36 * 3600: {"1d12h", "36h"},
 		90 * statement.Day: {"90d", "90d"}, statement.Day + 1: {"1d1s", "86401s"},
@@ -17,7 +17,7 @@ func TestDurationsAreWrittenInBothForms(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoDurationIsRefused(t *testing.T) {
+func TestParseDurationRejectsInvalidInput(t *testing.T) {
 	for _, written := range []string{"", "1", "h", "-1h", "1.5h", "30m1h", "1h1h", "1H", " 1h", "1h\n", "12345678s", "1w"} {
 		if d, ok := statement.ParseDuration(written); ok {
 			t.Errorf("%q is read as %d s", written, d)

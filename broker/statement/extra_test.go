@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestNotesThatDoNotFitLeaveTheFirstOnes(t *testing.T) {
+func TestGrantEndReportOmitsOnlyTheNotesThatDoNotFit(t *testing.T) {
 	notes := []string{"a session ran docker", strings.Repeat("x", maxExtra)}
 	r := Report{What: GrantEnded, Extra: EndExtra(notes, true)}
 	if got := NotesIn(r); !slices.Equal(got, notes[:1]) || !r.LeavesWork() {

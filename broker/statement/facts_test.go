@@ -49,7 +49,7 @@ func openStored[T statement.Body](t *testing.T, name string) (T, statement.Proof
 }
 
 // The code of release 0.3.0 wrote and signed the files in testdata/0.3.0. Never update them.
-func TestReleasedReportsKeepTheirFactsInBothForms(t *testing.T) {
+func TestReportsSignedByAnOlderReleaseKeepTheirMeaning(t *testing.T) {
 	for name, want := range map[string]facts{
 		"end-ahead": {Ahead: true},
 		"caught-up": {CaughtUp: true},
@@ -92,7 +92,7 @@ func TestReleasedReportsKeepTheirFactsInBothForms(t *testing.T) {
 	}
 }
 
-func TestAReleasedRestoreSaysWhereItsBackupEnds(t *testing.T) {
+func TestRestoreMessageFromAnOlderReleaseStillSaysWhereItsBackupEnds(t *testing.T) {
 	r, _ := openStored[statement.Restore](t, "0.3.0/restore")
 	end, said := r.BackupEnd()
 	if !said || end != (statement.BackupEnd{Events: 890, Epoch: 1}) || r.Excuses(1, 890) || !r.Excuses(1, 891) {
@@ -104,7 +104,7 @@ func TestAReleasedRestoreSaysWhereItsBackupEnds(t *testing.T) {
 	golden(t, "rules7-restore.json", sign(t, r, signtest.Ed25519("alice")).Payload)
 }
 
-func TestAnEndKeepsItsOrderWithoutTheField(t *testing.T) {
+func TestGrantEndReportInTheOldFormatStillSaysIfItWasSentOutOfOrder(t *testing.T) {
 	for _, order := range []statement.Order{statement.Ahead, statement.CaughtUp} {
 		for _, why := range []string{"", "revoked", "x" + strings.Repeat("é", statement.MaxReason/2-1)} {
 			r := reportOf(statement.GrantEnded, why)
@@ -117,7 +117,7 @@ func TestAnEndKeepsItsOrderWithoutTheField(t *testing.T) {
 	}
 }
 
-func TestMisplacedOrOversizedFactsAreRefused(t *testing.T) {
+func TestMisplacedOrOversizedReportFieldsAreRefused(t *testing.T) {
 	finding := statement.Finding{Text: "x"}
 	residue := func(found statement.Residue) func(*statement.Report) {
 		return func(r *statement.Report) {
@@ -168,7 +168,7 @@ func TestMisplacedOrOversizedFactsAreRefused(t *testing.T) {
 	}
 }
 
-func TestUnknownExtraFieldsAreKeptWhole(t *testing.T) {
+func TestReportKeepsOptionalFieldsAddedByANewerRelease(t *testing.T) {
 	const later = `{"a":[1,{"b":null}],"z":"<é\n>"}`
 	batch := reportOf(statement.ReportsBatched, "")
 	batch.Batch = []statement.Routine{{What: statement.SessionOpened, Service: "sshd", At: day, Extra: later}}

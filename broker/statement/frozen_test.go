@@ -3,7 +3,7 @@ package statement
 import "testing"
 
 // These texts are signed, and programs of earlier releases parse them.
-func TestTextsInsideSignedMessagesAreFrozen(t *testing.T) {
+func TestTextsThatOlderReleasesParseInSignedMessagesAreUnchanged(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{WhyAhead, "; earlier reports follow"},
 		{WhyCaughtUp, "no earlier report waits any more"},

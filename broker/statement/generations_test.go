@@ -12,7 +12,7 @@ func remember(v *verifiedProofs, b Body, number, size int) Proof {
 	return p
 }
 
-func TestAProofIsRememberedForTwoGenerations(t *testing.T) {
+func TestSignatureCacheEventuallyEvictsOldEntries(t *testing.T) {
 	var v verifiedProofs
 	first := remember(&v, Certificate{}, 0, 1)
 	for n := 1; n <= 2*generationSize; n++ {
@@ -26,7 +26,7 @@ func TestAProofIsRememberedForTwoGenerations(t *testing.T) {
 	}
 }
 
-func TestWhichBodiesAreRemembered(t *testing.T) {
+func TestSignatureCacheDoesNotKeepLargeMessagesExceptReportBatches(t *testing.T) {
 	var v verifiedProofs
 	batch := func(sequence uint64) Report {
 		return Report{What: ReportsBatched, Sequence: sequence, Batch: []Routine{{}}}

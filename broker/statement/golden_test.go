@@ -16,7 +16,7 @@ import (
 var update = flag.Bool("update", false, "rewrite testdata from what the code does now")
 
 // The order of a payload's members must never change: otherwise no stored signature verifies any more.
-func TestPayloadOfEveryKindNeverChanges(t *testing.T) {
+func TestPayloadEncodingOfEveryMessageKindMatchesGoldenFile(t *testing.T) {
 	for _, b := range bodies(t) {
 		kind := b.Header().Kind
 		t.Run(string(kind), func(t *testing.T) {
@@ -31,7 +31,7 @@ func TestPayloadOfEveryKindNeverChanges(t *testing.T) {
 	}
 }
 
-func TestStoredProofsOpen(t *testing.T) {
+func TestGoldenSignedMessagesVerifyAndReencodeIdentically(t *testing.T) {
 	for _, b := range bodies(t) {
 		kind := b.Header().Kind
 		t.Run(string(kind), func(t *testing.T) {

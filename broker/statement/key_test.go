@@ -59,7 +59,7 @@ func weakSigners(t testing.TB) map[string]ssh.Signer {
 	return out
 }
 
-func TestWrongKeyIsRefused(t *testing.T) {
+func TestMalformedOrWeakPublicKeyIsRefused(t *testing.T) {
 	good := string(signtest.Public(signtest.Ed25519("alice")))
 	kind, text, _ := strings.Cut(good, " ")
 	padded := string(signtest.Public(signtest.ECDSA("alice")))
@@ -153,7 +153,7 @@ func TestWrongKeyIsRefused(t *testing.T) {
 }
 
 // An ssh-agent lists keys that nobody has parsed.
-func TestAnAgentsMalformedKeyIsRefused(t *testing.T) {
+func TestMalformedKeyFromSSHAgentIsRefused(t *testing.T) {
 	keys := []ssh.PublicKey{nil, &agent.Key{Format: ssh.KeyAlgoED25519,
 		Blob: ssh.Marshal(struct{ Type, Point string }{ssh.KeyAlgoED25519, "short"})}}
 	for _, signer := range []ssh.Signer{signtest.Ed25519("a"), signtest.SecurityEd25519("a"),
@@ -167,7 +167,7 @@ func TestAnAgentsMalformedKeyIsRefused(t *testing.T) {
 	}
 }
 
-func TestAKeyNamesItsKind(t *testing.T) {
+func TestKeyLabelShowsKeyType(t *testing.T) {
 	for k, want := range map[statement.Key]struct {
 		label   string
 		ed25519 bool
@@ -182,7 +182,7 @@ func TestAKeyNamesItsKind(t *testing.T) {
 	}
 }
 
-func TestKeyRoundTrip(t *testing.T) {
+func TestPublicKeyOfEveryTypeIsUnchangedByFormattingAndParsing(t *testing.T) {
 	for name, signer := range signtest.AllTypes("alice") {
 		k := signtest.Public(signer)
 		again, err := statement.ParseKey(string(k))

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestKeysOfEachTypeAreReadBack(t *testing.T) {
+func TestGeneratedKeysOfEachTypeCanBeParsedAgain(t *testing.T) {
 	for name, want := range map[string]string{"ed25519": ssh.CertAlgoED25519v01, "ecdsa": ssh.CertAlgoECDSA256v01} {
 		var keyType statement.KeyType
 		if err := keyType.Set(name); err != nil || keyType.CertificateAlgorithm() != want {
@@ -32,7 +32,7 @@ func TestKeysOfEachTypeAreReadBack(t *testing.T) {
 	}
 }
 
-func TestOtherKeyTypesAreRefused(t *testing.T) {
+func TestUnsupportedKeyTypesAreRefused(t *testing.T) {
 	var none statement.KeyType
 	if none.Set("rsa") == nil || none.Set("") == nil {
 		t.Errorf("%q was taken", none)

@@ -44,7 +44,7 @@ func numberedLabels(count, valueLength int) map[string]string {
 	return labels
 }
 
-func TestLimitsOfARequest(t *testing.T) {
+func TestRequestFieldLimitsAreEnforced(t *testing.T) {
 	type req = statement.Request
 	with := func(change func(*req)) statement.Body { return edit(request(), change) }
 	code := func(code string) statement.Body { return with(func(r *req) { r.Code = code }) }
@@ -97,7 +97,7 @@ func TestLimitsOfARequest(t *testing.T) {
 	})
 }
 
-func TestLimitsOfASignIn(t *testing.T) {
+func TestSSOTokenFieldLimitsAreEnforced(t *testing.T) {
 	good := statement.SignIn{Issuer: "corp", Token: strings.Repeat("a", statement.MaxToken), Salt: diskID}
 	with := func(change func(*statement.SignIn)) statement.Body {
 		return edit(request(), func(r *statement.Request) {
@@ -123,7 +123,7 @@ func TestLimitsOfASignIn(t *testing.T) {
 	})
 }
 
-func TestLimitsOfAHostToken(t *testing.T) {
+func TestHostTokenFieldLimitsAreEnforced(t *testing.T) {
 	type tok = statement.HostToken
 	ofPool := func(change func(*tok)) statement.Body {
 		k := token()
@@ -148,7 +148,7 @@ func TestLimitsOfAHostToken(t *testing.T) {
 	})
 }
 
-func TestLimitsOfOtherKinds(t *testing.T) {
+func TestFieldLimitsOfDecisionsAndOtherMessagesAreEnforced(t *testing.T) {
 	type (
 		dec = statement.Decision
 		crt = statement.Certificate

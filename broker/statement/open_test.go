@@ -13,7 +13,7 @@ import (
 const requestNS = "request@pim-ssh"
 
 // Validly signed payloads that are not canonical: two encodings of one statement would have two ids.
-func TestValidlySignedWrongPayloadIsRefused(t *testing.T) {
+func TestValidlySignedNonCanonicalPayloadIsRefused(t *testing.T) {
 	good, err := statement.Encode(request())
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestValidlySignedWrongPayloadIsRefused(t *testing.T) {
 }
 
 // Signatures that do not prove that the signer meant these bytes.
-func TestWrongSignatureIsRefused(t *testing.T) {
+func TestMessageIsRefusedUnlessItsSignatureCoversItsExactPayloadAndKind(t *testing.T) {
 	good, err := statement.Encode(request())
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +179,7 @@ func TestWrongSignatureIsRefused(t *testing.T) {
 }
 
 // Signatures by keys that statements do not accept.
-func TestSignaturesByRefusedKeysAreRefused(t *testing.T) {
+func TestSignaturesByWeakKeysAreRefused(t *testing.T) {
 	good, err := statement.Encode(request())
 	if err != nil {
 		t.Fatal(err)
@@ -204,7 +204,7 @@ func TestRSASignatureWithSHA1IsRefused(t *testing.T) {
 	checkRefused(t, statement.Proof{Payload: good, Signatures: [][]byte{blob}}, "invalid signature format")
 }
 
-func TestWrongProofIsRefused(t *testing.T) {
+func TestMalformedSignedMessageEnvelopeIsRefused(t *testing.T) {
 	for name, wire := range map[string]string{
 		"nothing":             ``,
 		"no payload":          `{"signatures":["AAAA"]}`,
@@ -226,7 +226,7 @@ func TestWrongProofIsRefused(t *testing.T) {
 	}
 }
 
-func TestLargestProofFitsTheLimit(t *testing.T) {
+func TestLargestSignedMessageFitsParserSizeLimit(t *testing.T) {
 	p := statement.Proof{Payload: bytes.Repeat([]byte("x"), statement.MaxPolicy)}
 	for range statement.MaxSignatures {
 		p.Signatures = append(p.Signatures, bytes.Repeat([]byte("x"), statement.MaxSignature))
@@ -244,7 +244,7 @@ func TestLargestProofFitsTheLimit(t *testing.T) {
 	}
 }
 
-func TestAPolicyNeedsASignatureAndHasALimit(t *testing.T) {
+func TestUnsignedOrOversizedPolicyIsRefused(t *testing.T) {
 	if _, err := statement.OpenPayload(statement.KindPolicy, statement.Proof{Payload: []byte("{}")}); err == nil {
 		t.Error("it opens without signatures")
 	}

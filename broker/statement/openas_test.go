@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestOpenAsOpensOnlyTheExpectedKind(t *testing.T) {
+func TestVerifyingAMessageFailsUnlessItIsOfTheExpectedKind(t *testing.T) {
 	for _, body := range bodies(t) {
 		kind := body.Header().Kind
 		p := sign(t, body, signers(kind, signtest.Ed25519("opened as one kind"))...)
@@ -28,7 +28,7 @@ func TestOpenAsOpensOnlyTheExpectedKind(t *testing.T) {
 	}
 }
 
-func TestOpenAsDoesNotDecodeAnotherKind(t *testing.T) {
+func TestMessageOfAnUnexpectedKindIsRefusedWithoutBeingDecoded(t *testing.T) {
 	p := statement.Proof{Payload: []byte(`{"v":1,"kind":"report",not JSON`), Signatures: [][]byte{{1}}}
 	_, _, err := statement.OpenAs[statement.Request](p)
 	if other, is := errors.AsType[statement.OtherKindError](err); !is || other.Got != statement.KindReport {
@@ -36,7 +36,7 @@ func TestOpenAsDoesNotDecodeAnotherKind(t *testing.T) {
 	}
 }
 
-func TestOpenAsDoesNotRepeatAnUnprintableKind(t *testing.T) {
+func TestErrorDoesNotRepeatAMessageKindWithUnprintableCharacters(t *testing.T) {
 	for _, payload := range []string{"{\"v\":1,\"kind\":\"a\x1b[2J\"}", "report"} {
 		_, _, err := statement.OpenAs[statement.Request](statement.Proof{Payload: []byte(payload), Signatures: [][]byte{{1}}})
 		if _, is := errors.AsType[statement.OtherKindError](err); is || err == nil {
@@ -45,7 +45,7 @@ func TestOpenAsDoesNotRepeatAnUnprintableKind(t *testing.T) {
 	}
 }
 
-func TestOpenAsDoesNotDecodeALargePayload(t *testing.T) {
+func TestOversizedPayloadIsRefusedWithoutBeingDecoded(t *testing.T) {
 	p := statement.Proof{Payload: make([]byte, statement.MaxPayload+1), Signatures: [][]byte{{1}}}
 	if _, _, err := statement.OpenAs[statement.Request](p); err == nil || !strings.Contains(err.Error(), "the limit") {
 		t.Errorf("got %v", err)

@@ -52,7 +52,7 @@ func (e editedSigner) Sign(r io.Reader, data []byte) (*ssh.Signature, error) {
 	return signature, err
 }
 
-func TestWrongPasskeySignatureIsRefused(t *testing.T) {
+func TestPasskeySignatureWithWrongKeyOriginOrFlagsIsRefused(t *testing.T) {
 	type passkey = signtest.Passkey
 	with := func(change func(*passkey)) ssh.Signer {
 		k := phone
@@ -87,7 +87,7 @@ func TestWrongPasskeySignatureIsRefused(t *testing.T) {
 	}
 }
 
-func TestAPasskeyHasOneSpelling(t *testing.T) {
+func TestNonCanonicalPasskeyEncodingIsRefused(t *testing.T) {
 	kind, data, _ := strings.Cut(string(phone.Key()), " ")
 	for _, text := range []string{kind + " " + data + "\n", kind + " AAAA", "ssh-ed25519 " + data} {
 		if _, err := statement.ParsePasskey(text); err == nil {

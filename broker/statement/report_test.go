@@ -28,13 +28,13 @@ func commandReport(change func(*statement.Report)) statement.Report {
 	})
 }
 
-func TestAskCodeIsShownWithADash(t *testing.T) {
+func TestSudoConfirmationCodeIsDisplayedWithDash(t *testing.T) {
 	if shown := statement.AskCode("k7m29qxt").Display(); shown != "k7m2-9qxt" {
 		t.Error(shown)
 	}
 }
 
-func TestAskCodeUsesEveryBit(t *testing.T) {
+func TestSudoConfirmationCodeUsesAll40RandomBits(t *testing.T) {
 	seen := map[statement.AskCode]bool{}
 	for bit := range 40 {
 		var random [5]byte
@@ -47,7 +47,7 @@ func TestAskCodeUsesEveryBit(t *testing.T) {
 	}
 }
 
-func TestReportsHaveOnlyTheirFields(t *testing.T) {
+func TestHostReportsWithInvalidFieldsForTheirKindAreRefused(t *testing.T) {
 	full := make([]string, statement.MaxItems)
 	for i := range full {
 		full[i] = strings.Repeat(`"`, statement.MaxItem)

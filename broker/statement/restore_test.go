@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRestoreExcusesOnlyWhatItsBackupLacks(t *testing.T) {
+func TestRestoreJustifiesTheLossOfOnlyCheckpointsThatItsBackupLacks(t *testing.T) {
 	end := BackupEnd{Events: 200, Epoch: 1}
 	for sentence, c := range map[string]struct {
 		despite     string
@@ -28,7 +28,7 @@ func TestRestoreExcusesOnlyWhatItsBackupLacks(t *testing.T) {
 	}
 }
 
-func TestBothFormsOfARestoreSayTheSame(t *testing.T) {
+func TestRestoreMessageMeansTheSameInTheOldAndTheNewFormat(t *testing.T) {
 	end := BackupEnd{Events: 200, Epoch: 1}
 	for _, reason := range []string{"", "b1 was broken into"} {
 		sentence := Restore{Epoch: 3, Despite: end.Despite(reason)}
@@ -53,7 +53,7 @@ func TestBothFormsOfARestoreSayTheSame(t *testing.T) {
 	}
 }
 
-func TestAReasonIsNotReadAsTheEndOfTheBackup(t *testing.T) {
+func TestReasonTextOfARestoreCannotOverrideWhereItsBackupEnds(t *testing.T) {
 	end := BackupEnd{Events: 200}
 	if got, _ := (Restore{Despite: BackupEnd{Events: 7}.Despite(""), Backup: end}).BackupEnd(); got != end {
 		t.Errorf("the backup ends at %+v", got)

@@ -26,7 +26,7 @@ func bodyOfType[T statement.Body](t testing.TB) T {
 	panic("unreachable")
 }
 
-func TestInvalidBodyCannotBeSigned(t *testing.T) {
+func TestMessageWithAnInvalidFieldCannotBeSigned(t *testing.T) {
 	type (
 		req  = statement.Request
 		dec  = statement.Decision

@@ -38,7 +38,7 @@ func TestSSHKeygenVerifiesEveryKindAndKeyType(t *testing.T) {
 	}
 }
 
-func TestOpenAcceptsSignaturesOfSSHKeygen(t *testing.T) {
+func TestMessagesSignedWithSSHKeygenAreAccepted(t *testing.T) {
 	for name, signer := range signtest.AllTypes("alice") {
 		socket := signtest.Agent(t, signer)
 		for _, b := range bodies(t) {
@@ -79,7 +79,7 @@ func TestFingerprintMatchesSSHKeygen(t *testing.T) {
 }
 
 // ssh-keygen accepts signatures of a security key that nobody touched; Open must not.
-func TestThreatUntouchedSecurityKeyIsRefused(t *testing.T) {
+func TestThreat_SecurityKeySignatureMadeWithoutATouchIsRefused(t *testing.T) {
 	for _, signer := range []signtest.SecurityKey{signtest.SecurityEd25519("alice"), signtest.SecurityECDSA("alice")} {
 		untouched := signer.WithFlags(signtest.Verification)
 		payload, err := statement.Encode(request())

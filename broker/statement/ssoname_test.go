@@ -28,7 +28,7 @@ func FuzzEscapeName(f *testing.F) {
 	})
 }
 
-func TestEscapeNameKeepsNamesThatWereAlwaysValid(t *testing.T) {
+func TestEscapingAnAlreadyValidSSONameOnlyLowercasesIt(t *testing.T) {
 	for _, name := range []string{"AZ.o'neil+x_1@corp-2.example", "_", "7", strings.Repeat("z", 100)} {
 		if got := statement.EscapeName(name, "1"); got != strings.ToLower(name) || statement.Person(got).IsEscaped() {
 			t.Errorf("%s became %s", name, got)

@@ -38,7 +38,7 @@ func tokenProof(t testing.TB, token statement.HostToken, signatures [][]byte) st
 	return statement.Proof{Payload: payload, Signatures: signatures}
 }
 
-func TestEachTokenOfABatchShowsTheSignersMFA(t *testing.T) {
+func TestHostTokensSignedInOneBatchEachShowThatTheSignerUsedMFA(t *testing.T) {
 	for size := 2; size <= 17; size++ {
 		tokens, signatures := signBatch(t, size, "host-token-batch")
 		for _, token := range tokens {
@@ -50,7 +50,7 @@ func TestEachTokenOfABatchShowsTheSignersMFA(t *testing.T) {
 	}
 }
 
-func TestAChangedTokenOfABatchIsRefused(t *testing.T) {
+func TestTamperedBatchSignedHostTokenIsRefused(t *testing.T) {
 	type tok = statement.HostToken
 	tokens, signatures := signBatch(t, 5, "host-token-batch")
 	for name, change := range map[string]func(*tok){
@@ -73,7 +73,7 @@ func TestAChangedTokenOfABatchIsRefused(t *testing.T) {
 	}
 }
 
-func TestABatchHasItsOwnNamespace(t *testing.T) {
+func TestHostTokenBatchRequiresItsOwnSignatureNamespace(t *testing.T) {
 	tokens, signatures := signBatch(t, 2, statement.KindHostToken)
 	if _, err := statement.Open(tokenProof(t, tokens[0], signatures)); err == nil {
 		t.Error("a root that was signed as a token is accepted")

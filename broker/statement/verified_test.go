@@ -29,7 +29,7 @@ func overwrite(v reflect.Value) {
 	}
 }
 
-func TestAStatementIsVerifiedOnceAndOpensAlike(t *testing.T) {
+func TestSignedMessageIsVerifiedOnlyOnceAndThenReadFromTheCache(t *testing.T) {
 	for _, body := range bodies(t) {
 		kind := body.Header().Kind
 		by := signers(kind, signtest.Ed25519("verified once"))
@@ -54,7 +54,7 @@ func TestAStatementIsVerifiedOnceAndOpensAlike(t *testing.T) {
 	}
 }
 
-func TestARememberedSumSharesNothing(t *testing.T) {
+func TestCachedSummaryReportIsReturnedAsDeepCopy(t *testing.T) {
 	all := bodies(t)
 	r := all[slices.IndexFunc(all, func(b statement.Body) bool { return b.Header().Kind == statement.KindReport })].(statement.Report)
 	sum := statement.Report{Head: r.Head, Sequence: 1, What: statement.ReportsSummed, Service: "pim-hostd", At: r.At,
@@ -69,7 +69,7 @@ func TestARememberedSumSharesNothing(t *testing.T) {
 	}
 }
 
-func TestALargeBatchIsRememberedAndSharesNothing(t *testing.T) {
+func TestLargeReportBatchIsCachedAndReturnedAsDeepCopy(t *testing.T) {
 	var batch statement.Report
 	for _, body := range bodies(t) {
 		if r, is := body.(statement.Report); is {

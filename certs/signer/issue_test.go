@@ -46,8 +46,8 @@ func issued(t *testing.T) *ssh.Certificate {
 	return cert
 }
 
-// TestSignRefusesAWrongSpec tries wrong principals, times, options and extensions, and weak keys.
-func TestSignRefusesAWrongSpec(t *testing.T) {
+// TestSignRefusesInvalidCertificateParameters tries wrong principals, times, options and extensions, and weak keys.
+func TestSignRefusesInvalidCertificateParameters(t *testing.T) {
 	weak, err := ssh.NewSignerFromKey(signtest.P384("laptop"))
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestEveryUsersNameFitsIntoAKeyID(t *testing.T) {
 	}
 }
 
-func TestCertificateHasTheSpecAndNothingElse(t *testing.T) {
+func TestCertificateContainsOnlyRequestedFields(t *testing.T) {
 	cert, err := signer.Draft(spec())
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +129,7 @@ type brokenCA struct {
 
 func (b brokenCA) Sign(_ io.Reader, data []byte) (*ssh.Signature, error) { return b.sign(data) }
 
-func TestSignDetectsACAThatMisbehaves(t *testing.T) {
+func TestSigningFailsIfTheCAReturnsAWeakOrInvalidSignature(t *testing.T) {
 	p384, err := ssh.NewSignerFromKey(signtest.P384("ca"))
 	if err != nil {
 		t.Fatal(err)

@@ -33,7 +33,7 @@ func keyFile(t *testing.T, text []byte, mode os.FileMode) string {
 	return path
 }
 
-func TestGeneratedKeyOpensAndSSHKeygenAgrees(t *testing.T) {
+func TestGeneratedCAKeyIsReadableBySignerAndSSHKeygen(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ca")
 	key, err := signer.Generate(rand.Reader, statement.Ed25519, path, "ca of b1")
 	if err != nil {
@@ -56,7 +56,7 @@ func TestGeneratedKeyOpensAndSSHKeygenAgrees(t *testing.T) {
 	}
 }
 
-func TestGenerateReplacesNothing(t *testing.T) {
+func TestKeyGenerationNeverOverwritesExistingPath(t *testing.T) {
 	dir := t.TempDir()
 	there := filepath.Join(dir, "there")
 	link := filepath.Join(dir, "link")
@@ -79,7 +79,7 @@ func TestGenerateReplacesNothing(t *testing.T) {
 	}
 }
 
-func TestUnsafeKeyFileIsRefused(t *testing.T) {
+func TestCAKeyFileIsRefusedIfOthersCanReadItOrItsKeyIsUnsupported(t *testing.T) {
 	good := signtest.Ed25519("ca").PEM()
 	p384, err := ssh.MarshalPrivateKey(signtest.P384("ca"), "")
 	if err != nil {
@@ -113,7 +113,7 @@ func TestUnsafeKeyFileIsRefused(t *testing.T) {
 	}
 }
 
-func TestReadOnlyCredentialOpens(t *testing.T) {
+func TestCAKeyFileWithMode0400Or0600IsAccepted(t *testing.T) {
 	for _, mode := range []os.FileMode{0o400, 0o600} {
 		if _, err := signer.Open(keyFile(t, signtest.Ed25519("ca").PEM(), mode)); err != nil {
 			t.Errorf("mode %o: %v", mode, err)
@@ -125,7 +125,7 @@ func agentPlace(socket string, s ssh.Signer) string {
 	return fmt.Sprintf("agent:%s#%s", socket, ssh.FingerprintSHA256(s.PublicKey()))
 }
 
-func TestAgentSignsWithEveryKeyType(t *testing.T) {
+func TestSSHAgentSignerSupportsEveryCAKeyType(t *testing.T) {
 	var all []ssh.Signer
 	for _, s := range signtest.AllTypes("ca") {
 		all = append(all, s)
@@ -152,7 +152,7 @@ func TestAgentSignsWithEveryKeyType(t *testing.T) {
 	}
 }
 
-func TestSignerSurvivesARestartOfTheAgent(t *testing.T) {
+func TestSigningWorksAgainAfterTheSSHAgentRestarts(t *testing.T) {
 	ca := signtest.Ed25519("ca")
 	file := keyFile(t, ca.PEM(), 0o600)
 	dir, err := os.MkdirTemp("", "agent")
@@ -209,7 +209,7 @@ func startAgent(t *testing.T, socket, file string) func() {
 	return end
 }
 
-func TestUnusableAgentIsRefused(t *testing.T) {
+func TestSSHAgentIsRefusedIfItIsUnreachableOrLacksAUsableCAKey(t *testing.T) {
 	weak := signtest.RSA(2048)
 	ca := signtest.Ed25519("ca")
 	socket := signtest.Agent(t, weak)

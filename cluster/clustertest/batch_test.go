@@ -48,8 +48,8 @@ func fileUntilDead(c *Cluster, node *cluster.Node, isDead func() bool) map[uint6
 	return answered
 }
 
-// TestNothingAnsweredIsLostAtAnyStepOfABatch kills the leader or a follower at one step, and then the other two.
-func TestNothingAnsweredIsLostAtAnyStepOfABatch(t *testing.T) {
+// TestCrashAtAnyStepOfBatchLosesNoAcknowledgedWrite kills the leader or a follower at one step, and then the other two.
+func TestCrashAtAnyStepOfBatchLosesNoAcknowledgedWrite(t *testing.T) {
 	for _, at := range []cluster.Point{cluster.PointLog, cluster.PointEvents} {
 		for _, when := range []moment{before, within, after} {
 			for victim, role := range []string{"leader", "follower"} {
@@ -94,7 +94,7 @@ func dieInABatch(t *testing.T, c *Cluster, victim int, how death) {
 	}
 }
 
-func TestFollowersHearOfACommitWithoutRaftsTimer(t *testing.T) {
+func TestFollowersLearnOfACommitWithoutWaitingForRaftsTimer(t *testing.T) {
 	WithCluster(t, 3, Setup{NoCommitTimer: true}, func(t *testing.T, c *Cluster) {
 		for _, follower := range slices.Repeat(c.Followers(), 5) {
 			c.File(c.Leader())
@@ -105,8 +105,9 @@ func TestFollowersHearOfACommitWithoutRaftsTimer(t *testing.T) {
 	})
 }
 
-// TestHangingUpHidesNoRefusal guards the lockout of codes: a wrong one must count wherever a right one would.
-func TestHangingUpHidesNoRefusal(t *testing.T) {
+// TestRefusalIsLoggedEvenIfClientDisconnects guards the lockout of codes: a wrong one must count wherever a right one
+// would.
+func TestRefusalIsLoggedEvenIfClientDisconnects(t *testing.T) {
 	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
 		d := c.Deployment
 		c.Decide(d.Enrolment("web1", "web", brokertest.Key(t)))

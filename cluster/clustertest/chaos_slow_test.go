@@ -45,9 +45,9 @@ func play(t *testing.T, seed uint64, options Options) (run *Run) {
 	return run
 }
 
-// TestChaos breaks brokers, disks, links and clocks while people work, and compares every answer with the model.
-// It ends with the first seed whose history no promise allows, and keeps that.
-func TestChaos(t *testing.T) {
+// TestClusterMatchesModelUnderRandomFaults breaks brokers, disks, links and clocks while people work, and compares
+// every answer with the model. It ends with the first seed whose history no promise allows, and keeps that.
+func TestClusterMatchesModelUnderRandomFaults(t *testing.T) {
 	begin := time.Now()
 	played := uint64(0)
 	all := Totals{}
@@ -102,10 +102,10 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// TestChecksReportInjectedBugs breaks the code on purpose: a judge that never finds anything proves nothing. The rarest
-// of these faults shows in one seed of five, as nobody may end a grant that lives: a hundred seeds miss it once in 10⁹
-// runs, ten did in CI.
-func TestChecksReportInjectedBugs(t *testing.T) {
+// TestChaosChecksDetectInjectedBugs breaks the code on purpose: a judge that never finds anything proves nothing. The
+// rarest of these faults shows in one seed of five, as nobody may end a grant that lives: a hundred seeds miss it once
+// in 10⁹ runs, ten did in CI.
+func TestChaosChecksDetectInjectedBugs(t *testing.T) {
 	for name, c := range map[string]struct {
 		broken InjectedBug
 		faults []string // those that bring it out

@@ -10,9 +10,9 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// TestMajorityCountsRemovedVoters holds the storm to what it may do: it took a disk away while a member that had been
-// taken out, and was gone, still had its vote (seed 48).
-func TestMajorityCountsRemovedVoters(t *testing.T) {
+// TestChaosRunCountsRemovedBrokersTowardQuorumWhileTheyStillVote holds the storm to what it may do: it took a disk away
+// while a member that had been taken out, and was gone, still had its vote (seed 48).
+func TestChaosRunCountsRemovedBrokersTowardQuorumWhileTheyStillVote(t *testing.T) {
 	var votes []transport.Seat
 	for _, name := range []statement.BrokerName{"b1", "b2", "b3", "b4"} {
 		votes = append(votes, transport.Seat{Name: name, Votes: true})
@@ -37,8 +37,8 @@ func TestMajorityCountsRemovedVoters(t *testing.T) {
 	}
 }
 
-// TestASeedFixesWhatIsTried plays one seed twice: the scheduler may differ, the plan may not.
-func TestASeedFixesWhatIsTried(t *testing.T) {
+// TestSameChaosSeedProducesSameFaultPlan plays one seed twice: the scheduler may differ, the plan may not.
+func TestSameChaosSeedProducesSameFaultPlan(t *testing.T) {
 	for seed := range uint64(50) {
 		for stream := range uint64(3) {
 			a := newDice(seed, stream, 4)

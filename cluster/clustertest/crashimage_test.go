@@ -11,9 +11,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// TestTornWriteLeavesTheStateBefore tears the same write in many ways: whatever reached the disk, the database opens as
-// it was, and is whole. A torn image that a real crash could not leave would accuse the innocent.
-func TestTornWriteLeavesTheStateBefore(t *testing.T) {
+// TestSimulatedTornWriteLeavesPreviousDatabaseState tears the same write in many ways: whatever reached the disk, the
+// database opens as it was, and is whole. A torn image that a real crash could not leave would accuse the innocent.
+func TestSimulatedTornWriteLeavesPreviousDatabaseState(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	had, has := twoStates(t, path)
 	random := rand.New(rand.NewPCG(1, 1))

@@ -54,10 +54,11 @@ func removeCrashReport(t *testing.T, report *os.File) {
 	}
 }
 
-// TestACrashKeepsItsSeedHistoryAndTrace runs TestChaos in a process in which a goroutine panics.
-func TestACrashKeepsItsSeedHistoryAndTrace(t *testing.T) {
+// TestChaosRunSavesItsSeedAndStackTraceWhenItPanics runs TestClusterMatchesModelUnderRandomFaults in a process in which
+// a goroutine panics.
+func TestChaosRunSavesItsSeedAndStackTraceWhenItPanics(t *testing.T) {
 	dir := t.TempDir()
-	output, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestChaos$", "-first=7", "-seeds=1",
+	output, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestClusterMatchesModelUnderRandomFaults$", "-first=7", "-seeds=1",
 		"-archive=-1", "-crash-after=15s", "-keep="+dir).CombinedOutput()
 	if err == nil {
 		t.Fatalf("the process did not fail:\n%s", output)

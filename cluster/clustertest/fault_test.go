@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// TestHealingStartsBrokersThatDieLate has a majority die just after healing has started what was down, as a broker does
-// that was in the middle of its planned death. Operators are still waiting for the cluster.
-func TestHealingStartsBrokersThatDieLate(t *testing.T) {
+// TestChaosRunRestartsBrokersThatDieWhileItRepairsTheCluster has a majority die just after healing has started what was
+// down, as a broker does that was in the middle of its planned death. Operators are still waiting for the cluster.
+func TestChaosRunRestartsBrokersThatDieWhileItRepairsTheCluster(t *testing.T) {
 	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
 		r := &Run{cluster: c}
 		r.beginEpoch(nil)

@@ -98,8 +98,8 @@ func (h *historyBuilder) isLinearizable() bool {
 	return porcupine.CheckOperations(model(), operations(h.ops))
 }
 
-// TestModelAcceptsOnlyWhatTheRulesAllow tells stories that rightly happened, and stories that no rule allows.
-func TestModelAcceptsOnlyWhatTheRulesAllow(t *testing.T) {
+// TestChaosModelAcceptsOnlyValidHistories tells stories that rightly happened, and stories that no rule allows.
+func TestChaosModelAcceptsOnlyValidHistories(t *testing.T) {
 	for name, c := range map[string]struct {
 		tell func(*historyBuilder)
 		want bool

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestBrokersClockDoesNotChooseWhatAHostIsTold has a host open its stream at a follower whose clock is wrong.
-func TestBrokersClockDoesNotChooseWhatAHostIsTold(t *testing.T) {
+// TestHostStreamContentDoesNotDependOnFollowersClock has a host open its stream at a follower whose clock is wrong.
+func TestHostStreamContentDoesNotDependOnFollowersClock(t *testing.T) {
 	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
 		d := c.Deployment
 		key, identity := brokertest.PrivateKey(t)

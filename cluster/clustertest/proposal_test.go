@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAProposedRevisionSurvivesTheLeader(t *testing.T) {
+func TestProposedRevisionSurvivesLeaderFailure(t *testing.T) {
 	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
 		d := c.Deployment
 		c.FileAnywhere()

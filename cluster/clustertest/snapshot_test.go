@@ -8,9 +8,9 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// TestALeaderShowsWhatAFollowerHasShown gives the leader a slow disk: what is committed, a follower applies before it
-// does.
-func TestALeaderShowsWhatAFollowerHasShown(t *testing.T) {
+// TestLeaderReadIsNeverOlderThanEarlierFollowerRead gives the leader a slow disk: what is committed, a follower applies
+// before it does.
+func TestLeaderReadIsNeverOlderThanEarlierFollowerRead(t *testing.T) {
 	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
 		leader := c.Leader()
 		follower := c.Followers()[0]
@@ -39,9 +39,9 @@ func TestALeaderShowsWhatAFollowerHasShown(t *testing.T) {
 	})
 }
 
-// TestABrokerWithoutWhichNobodyLeadsIsSentASnapshot: one broker is down, and of the two that are left one has to be
+// TestLaggingBrokerNeededForQuorumCatchesUpBySnapshot: one broker is down, and of the two that are left one has to be
 // sent so much before it can vote for anything that the other has forgotten its log.
-func TestABrokerWithoutWhichNobodyLeadsIsSentASnapshot(t *testing.T) {
+func TestLaggingBrokerNeededForQuorumCatchesUpBySnapshot(t *testing.T) {
 	WithCluster(t, 3, Setup{Snapshots: 4, Trailing: 10}, func(t *testing.T, c *Cluster) {
 		leader := c.Leader()
 		others := c.Followers()

@@ -198,9 +198,9 @@ func TestEachAlteredByteOfEventsDBIsNoticedOrHarmless(t *testing.T) {
 	}
 }
 
-// TestEachAlteredByteOfASealedLogIsNoticed alters a bundle's file and the carryover's, where every byte counts, and what
-// events.db keeps of them.
-func TestEachAlteredByteOfASealedLogIsNoticed(t *testing.T) {
+// TestEveryAlteredByteOfCompactedAuditLogIsDetected alters a bundle's file and the carryover's, where every byte
+// counts, and what events.db keeps of them.
+func TestEveryAlteredByteOfCompactedAuditLogIsDetected(t *testing.T) {
 	l := newTestLog(t, 3*logtree.Width+60)
 	l.compact()
 	l.growTo(len(l.leaves))
@@ -288,9 +288,9 @@ func readsOrRefuses(dir string, want [][]byte) error {
 	return refused
 }
 
-// TestEachAlteredByteBesideTheDatabasesIsNoticed alters every byte of what raft wrote about its snapshots and of the
+// TestEveryAlteredByteOfSnapshotsAndDiskIDIsDetected alters every byte of what raft wrote about its snapshots and of the
 // disk's id, and a thousand of the newest state.
-func TestEachAlteredByteBesideTheDatabasesIsNoticed(t *testing.T) {
+func TestEveryAlteredByteOfSnapshotsAndDiskIDIsDetected(t *testing.T) {
 	dir := newUsedDisk(t)
 	names, err := snapshotNames(filepath.Join(dir, SnapshotsDir))
 	if err != nil || len(names) != keptSnapshots {
@@ -329,8 +329,8 @@ func TestEachAlteredByteBesideTheDatabasesIsNoticed(t *testing.T) {
 	}
 }
 
-// TestEachTruncationIsNoticed cuts each database short at each of its pages.
-func TestEachTruncationIsNoticed(t *testing.T) {
+// TestTruncatedDatabaseIsDetectedWhereverItIsCut cuts each database short at each of its pages.
+func TestTruncatedDatabaseIsDetectedWhereverItIsCut(t *testing.T) {
 	dir := newUsedDisk(t)
 	for _, name := range []string{RaftFile, EventsFile} {
 		path := filepath.Join(dir, name)

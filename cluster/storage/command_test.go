@@ -18,7 +18,7 @@ func reportOf(rules, size int) fsm.Command {
 		Proof: statement.Proof{Payload: bytes.Repeat([]byte("x"), size), Signatures: [][]byte{{0x1f}}}}
 }
 
-func TestOnlyLargeReportsUnderNewRulesAreCompressed(t *testing.T) {
+func TestOnlyLargeReportsAreCompressedAndOnlyIfClusterVersionAllowsIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		command      fsm.Command
 		isCompressed bool

@@ -13,8 +13,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// TestIsFullTellsAFullDiskFromAFailedOne tells a full disk from one that failed.
-func TestIsFullTellsAFullDiskFromAFailedOne(t *testing.T) {
+// TestDiskFullErrorsAreDistinguishedFromOtherDiskErrors tells a full disk from one that failed.
+func TestDiskFullErrorsAreDistinguishedFromOtherDiskErrors(t *testing.T) {
 	for name, try := range map[string]struct {
 		err  error
 		full bool
@@ -56,9 +56,9 @@ func (l fullLog) StoreLogs(entries []*raft.Log) error {
 	return l.LogStore.StoreLogs(entries)
 }
 
-// TestTruncatedLogWithoutRoomStopsTheBroker takes away what another leader contradicts, and has no room for what that
-// one sent. Raft believes then that it still has what it took away.
-func TestTruncatedLogWithoutRoomStopsTheBroker(t *testing.T) {
+// TestBrokerStopsIfDiskFillsWhileReplacingConflictingRaftEntries takes away what another leader contradicts, and has no
+// room for what that one sent. Raft believes then that it still has what it took away.
+func TestBrokerStopsIfDiskFillsWhileReplacingConflictingRaftEntries(t *testing.T) {
 	entries := func(term, first, last uint64) (all []*raft.Log) {
 		for index := first; index <= last; index++ {
 			all = append(all, &raft.Log{Index: index, Term: term, Data: []byte("x")})

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTwoDisksAreQuarantinedInOneSecond(t *testing.T) {
+func TestDataSetAsideTwiceInOneSecondGoesToSeparateDirectories(t *testing.T) {
 	dir := t.TempDir()
 	moved := map[string]string{}
 	for _, content := range []string{"first", "second"} {

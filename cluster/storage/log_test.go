@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestTheChainNoticesAReplacedEntry puts an intact entry of another log in the place of one.
-func TestTheChainNoticesAReplacedEntry(t *testing.T) {
+// TestRaftLogHashChainDetectsReplacedEntry puts an intact entry of another log in the place of one.
+func TestRaftLogHashChainDetectsReplacedEntry(t *testing.T) {
 	store := CheckedLog{raft.NewInmemStore()}
 	for i := uint64(1); i <= 3; i++ {
 		if err := store.StoreLog(&raft.Log{Index: i, Term: 1, Data: []byte{byte(i)}}); err != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestRecentEventsAreThoseOfTheLog reads a log that grows, in pieces of every size, each twice.
-func TestRecentEventsAreThoseOfTheLog(t *testing.T) {
+// TestRecentEventCacheMatchesLog reads a log that grows, in pieces of every size, each twice.
+func TestRecentEventCacheMatchesLog(t *testing.T) {
 	log, err := OpenEvents(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -42,8 +42,8 @@ func TestRecentEventsAreThoseOfTheLog(t *testing.T) {
 	}
 }
 
-// TestRecentEventsAreBounded reads events as large as policies.
-func TestRecentEventsAreBounded(t *testing.T) {
+// TestRecentEventCacheSizeIsBounded reads events as large as policies.
+func TestRecentEventCacheSizeIsBounded(t *testing.T) {
 	var held recentEvents
 	for i := range uint64(100) {
 		held.add(i, [][]byte{make([]byte, recentMaxBytes/10)})

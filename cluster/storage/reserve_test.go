@@ -18,8 +18,8 @@ func firstHole(t *testing.T, file *os.File) uint64 {
 	return uint64(at)
 }
 
-// TestADatabaseIsWrittenWithoutHoles is what lets a start ask for blocks behind the used part alone.
-func TestADatabaseIsWrittenWithoutHoles(t *testing.T) {
+// TestDatabaseFileIsNotSparse is what lets a start ask for blocks behind the used part alone.
+func TestDatabaseFileIsNotSparse(t *testing.T) {
 	t.Run("on the disk", databaseIsWrittenWithoutHoles)
 	t.Run("in memory", func(t *testing.T) {
 		t.Setenv("TMPDIR", "/dev/shm")
@@ -62,9 +62,9 @@ func databaseIsWrittenWithoutHoles(t *testing.T) {
 	}
 }
 
-// TestReserveIsAllocatedBehindTheUsedPart takes blocks away where a database has been written already: while it runs,
-// and before a start.
-func TestReserveIsAllocatedBehindTheUsedPart(t *testing.T) {
+// TestSpareDiskSpaceIsPreallocatedAtTheEndOfTheDatabase takes blocks away where a database has been written already:
+// while it runs, and before a start.
+func TestSpareDiskSpaceIsPreallocatedAtTheEndOfTheDatabase(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm") // which has blocks at once
 	dir := t.TempDir()
 	for _, part := range []string{RaftFile, EventsFile} {

@@ -171,7 +171,7 @@ func TestLogIsReadAndAppendedToWhileItIsCompacted(t *testing.T) {
 	l.wantAll(0, len(l.leaves))
 }
 
-func TestDropKeepsWhatTheCarryoverKeeps(t *testing.T) {
+func TestDeletingArchivedEventsSparesThoseThatTheArchiveSnapshotKeeps(t *testing.T) {
 	whole := newTestLog(t, 3*logtree.Width+10)
 	first := whole.archiveSnapshotOf(logtree.Width)
 	second := whole.archiveSnapshotOf(2 * logtree.Width)
@@ -213,7 +213,7 @@ func TestDropKeepsWhatTheCarryoverKeeps(t *testing.T) {
 	}
 }
 
-func TestDropRefusesTheCarryoverOfOtherEvents(t *testing.T) {
+func TestDeletingArchivedEventsFailsIfSnapshotIsOfAnotherAuditLog(t *testing.T) {
 	l := newTestLog(t, 300)
 	other := newTestLog(t, 300)
 	l.growTo(300)
@@ -223,7 +223,7 @@ func TestDropRefusesTheCarryoverOfOtherEvents(t *testing.T) {
 	l.wantAll(0, 300)
 }
 
-func TestQuarantineTakesTheSealedFiles(t *testing.T) {
+func TestQuarantiningADiskAlsoMovesItsCompactedAuditLogFiles(t *testing.T) {
 	d := newTestDisk(t)
 	d.refuse(logtree.Width)
 	d.must(d.log.Compact())

@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestSnapshotReplacedByNewerOnesIsNoDamage completes a slow snapshot after newer ones, one of which came from the
+// TestSupersededSnapshotIsNotReportedAsDamage completes a slow snapshot after newer ones, one of which came from the
 // leader: raft takes it away at once, which says nothing against the disk. One that is gone without that does.
-func TestSnapshotReplacedByNewerOnesIsNoDamage(t *testing.T) {
+func TestSupersededSnapshotIsNotReportedAsDamage(t *testing.T) {
 	for name, newer := range map[string]int{"as many as are kept": keptSnapshots,
 		"one too few, and it vanishes": keptSnapshots - 1} {
 		t.Run(name, func(t *testing.T) {
@@ -52,7 +52,7 @@ func TestSnapshotReplacedByNewerOnesIsNoDamage(t *testing.T) {
 }
 
 // Sealing and dropping each ask for a snapshot, and the leader may send one, all at the same moment and index.
-func TestSnapshotsInOneMillisecondAreNoDamage(t *testing.T) {
+func TestSnapshotsInSameMillisecondAreNotReportedAsDamage(t *testing.T) {
 	for name, together := range map[string]bool{"one after the other": false, "together": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -111,7 +111,7 @@ type deletingSink struct {
 func (l deletingSink) Close() error { return errors.Join(l.SnapshotSink.Close(), os.RemoveAll(l.dir)) }
 
 // Raft's Close can fail after it has moved the snapshot into place, for example when it syncs the directory.
-func TestALateErrorKeepsACompleteSnapshot(t *testing.T) {
+func TestCompleteSnapshotIsKeptWhenCloseFailsLate(t *testing.T) {
 	kept, err := OpenSnapshots(t.TempDir(), &FailStop{}, t.Output())
 	if err != nil {
 		t.Fatal(err)

@@ -124,8 +124,8 @@ func newUsedDisk(t *testing.T) string {
 	return d.config.Dir
 }
 
-// TestTheReserveHoldsAThousandEnds measures what one statement takes in each database.
-func TestTheReserveHoldsAThousandEnds(t *testing.T) {
+// TestReservedDiskSpaceFitsAtLeast1000Messages measures what one statement takes in each database.
+func TestReservedDiskSpaceFitsAtLeast1000Messages(t *testing.T) {
 	d := newTestDisk(t)
 	r, err := OpenReserve(d.config.Dir, Hooks{})
 	d.must(err)

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestALeaderThatWasRightOnceIsCheckedWhenItsClockJumps(t *testing.T) {
+func TestLeadersClockIsRecheckedWhenItJumps(t *testing.T) {
 	const right statement.Time = 1_800_000_000
 	clocks := NewClocks(func() statement.Time { return right - 3600 },
 		func() []Seat { return []Seat{{Name: "b2", Votes: true}} },
@@ -35,7 +35,7 @@ func TestALeaderThatWasRightOnceIsCheckedWhenItsClockJumps(t *testing.T) {
 	}
 }
 
-func TestAMessageInAnotherNameDoesNotStopTheClockCheck(t *testing.T) {
+func TestSpoofedMessageDoesNotDisableClockCheck(t *testing.T) {
 	const now statement.Time = 1_800_000_000
 	log := slog.New(slog.DiscardHandler)
 	transport := &Transport{

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestRequestsAreFittedToTheSnapshot(t *testing.T) {
+func TestIncomingRaftEntriesAreSkippedIfTheSnapshotAlreadyHasThem(t *testing.T) {
 	request := func(previous, commit uint64, entries ...uint64) raft.AppendEntriesRequest {
 		r := raft.AppendEntriesRequest{PrevLogEntry: previous, PrevLogTerm: min(previous, 3), LeaderCommitIndex: commit,
 			Entries: []*raft.Log{}}

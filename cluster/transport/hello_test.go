@@ -28,8 +28,9 @@ const (
 	disk4 = "44444444444444444444444444444444"
 )
 
-// TestHandshakeMustMatchTheKey has the owned broker b2 come first, in b3's name: b3's own disk is the one remembered.
-func TestHandshakeMustMatchTheKey(t *testing.T) {
+// TestHandshakeBrokerNameMustMatchTLSKey has the owned broker b2 come first, in b3's name: b3's own disk is the one
+// remembered.
+func TestHandshakeBrokerNameMustMatchTLSKey(t *testing.T) {
 	d, _ := newTestAdmission(t)
 	for _, c := range []struct {
 		sentence string
@@ -69,8 +70,8 @@ func TestHandshakeMustMatchTheKey(t *testing.T) {
 	}
 }
 
-// TestRefusedNamesAreNotStored greets under a thousand names: raft.db grows by none.
-func TestRefusedNamesAreNotStored(t *testing.T) {
+// TestBrokerNamesFromRefusedHandshakesAreNotWrittenToDisk greets under a thousand names: raft.db grows by none.
+func TestBrokerNamesFromRefusedHandshakesAreNotWrittenToDisk(t *testing.T) {
 	d, path := newTestAdmission(t)
 	for i := range 1000 {
 		name := raft.ServerID(fmt.Sprintf("made-up-%d", i))
@@ -86,8 +87,9 @@ func TestRefusedNamesAreNotStored(t *testing.T) {
 	}
 }
 
-// TestARefusalIsPrintable has an owned broker answer with what would disturb a terminal or forge a line of the journal.
-func TestARefusalIsPrintable(t *testing.T) {
+// TestPeersRefusalTextIsSanitized has an owned broker answer with what would disturb a terminal or forge a line of the
+// journal.
+func TestPeersRefusalTextIsSanitized(t *testing.T) {
 	d, _ := newTestAdmission(t)
 	near, far := net.Pipe()
 	go func() {

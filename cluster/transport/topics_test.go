@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTopicsOfABrokersAddition(t *testing.T) {
+func TestCheckOfAnAddedBrokerGivesSameResultOnPrunedPolicyHistory(t *testing.T) {
 	d := brokertest.New(t, nil)
 	seat := Seat{Name: "b1", Disk: statement.Disk(brokertest.Nonce())}
 	head := d.Head(statement.KindCluster, "erin")

@@ -41,7 +41,7 @@ func TestAddingADestinationKeepsBrokerYAMLAndHidesTheURL(t *testing.T) {
 	}
 }
 
-func TestARefusedDestinationChangesNothing(t *testing.T) {
+func TestInvalidNewDestinationLeavesConfigUnchanged(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ settings, url string }{
 		{"", ""},
@@ -64,7 +64,7 @@ func TestARefusedDestinationChangesNothing(t *testing.T) {
 	}
 }
 
-func TestANewPagerGetsOnlyCriticalAlerts(t *testing.T) {
+func TestNewPagerDutyOrOpsgenieDestinationGetsOnlyCriticalAlerts(t *testing.T) {
 	t.Parallel()
 	key := strings.Repeat("a", 32)
 	for _, url := range []string{key, "pagerduty://pager.invalid/" + key, "opsgenie://pager.invalid/" + key} {
@@ -79,7 +79,7 @@ func TestANewPagerGetsOnlyCriticalAlerts(t *testing.T) {
 	}
 }
 
-func TestQuietSelectsOpenAlertsForANewDestination(t *testing.T) {
+func TestDestinationAddedWithQuietFlagGetsOnlyOpenAlerts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	settings := filepath.Join(dir, "broker.yaml")

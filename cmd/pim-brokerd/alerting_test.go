@@ -10,7 +10,7 @@ import (
 	"pim-ssh/cmd/pim-brokerd/metrics"
 )
 
-func TestThreatNoHostWritesLinesIntoTheBrokersJournal(t *testing.T) {
+func TestThreat_HostCannotInjectLinesIntoBrokersJournal(t *testing.T) {
 	var out strings.Builder
 	o := &oversight{member: &member{log: slog.New(slog.NewTextHandler(&out, nil))}}
 	o.logRow(summary.Event{Severity: policy.Warning,
@@ -20,7 +20,7 @@ func TestThreatNoHostWritesLinesIntoTheBrokersJournal(t *testing.T) {
 	}
 }
 
-func TestAHungJournalStopsNoReader(t *testing.T) {
+func TestHungJournalDropsLinesInsteadOfBlocking(t *testing.T) {
 	o := &oversight{counts: metrics.NewEvents(), lines: make(chan summary.Event)}
 	o.observe(summary.Event{Kind: "GrantOpened"})
 	if o.dropped.Load() != 1 {

@@ -13,7 +13,7 @@ import (
 )
 
 // The auditor, who can only read, has keys in ~/.aws. The operator gets them from the guide's credential_process.
-func TestTheArchiveInABucketWithObjectLock(t *testing.T) {
+func TestArchivingWorksWithS3ObjectLockBucket(t *testing.T) {
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") && name != "AWS_CA_BUNDLE" {
 			t.Fatalf("unset %s: it could lead this test to a real bucket", name)

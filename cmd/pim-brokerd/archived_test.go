@@ -129,7 +129,7 @@ type before struct {
 	blocked statement.Key
 }
 
-func TestEverythingWorksAfterDropsAndOnNewBrokers(t *testing.T) {
+func TestClusterKeepsWorkingAfterArchivedEventsAreDeleted(t *testing.T) {
 	spare := signtest.Public(brokertest.Key(t))
 	r := &archiving{testCluster: newTestClusterWithPolicy(t, func(doc *policy.Document) {
 		brokertest.WithArchive(doc)
@@ -309,7 +309,7 @@ func newArchivingOnSmallDisk(t *testing.T) (_ *archiving, partition string) {
 	return r, full
 }
 
-func TestABrokerWithAFullDiskDrops(t *testing.T) {
+func TestBrokerWithFullDiskCanDeleteArchivedEvents(t *testing.T) {
 	r, full := newArchivingOnSmallDisk(t)
 	brokertest.Fill(t, full)
 	r.waitForView("the disk is low", func(b api.BrokerView) bool { return b.DiskLow }, "b1")

@@ -213,7 +213,7 @@ func (s *archiveStory) archiveTwice() (old, young, since string) {
 	return old, young, since
 }
 
-func TestTheGuideToTheArchive(t *testing.T) {
+func TestArchiveGuideCommandsWorkAsDocumented(t *testing.T) {
 	s := newArchiveStory(t, t.TempDir())
 	old, young, since := s.archiveTwice()
 
@@ -305,7 +305,7 @@ func (s *archiveStory) localPage(path string) string {
 	return string(page)
 }
 
-func TestAnArchiveOutlivesAKillAndIsRefusedAfterAnOlderRestore(t *testing.T) {
+func TestExistingArchiveIsRefusedAfterBrokersAreRestoredFromOlderBackup(t *testing.T) {
 	s := newArchiveStory(t, t.TempDir())
 	secret, public := s.dave.ageKey()
 	s.want(s.dave, 0, "cluster backup backup --to "+public)

@@ -93,7 +93,7 @@ func (b *newBroker) hasDialled(conn net.Conn) bool {
 	return false
 }
 
-func TestALinkThatIsBrokenInOneDirectionIsNamed(t *testing.T) {
+func TestOneWayConnectionFailureBetweenBrokersIsReported(t *testing.T) {
 	t.Parallel()
 	dave, others := deploymentOf(t, "a1", "a2")
 	a2 := *others[1] // the network reads it until after the test
@@ -116,7 +116,7 @@ func TestALinkThatIsBrokenInOneDirectionIsNamed(t *testing.T) {
 	dave.eventuallySays(threeAnswer, "doctor")
 }
 
-func TestClusterRemoveNamesHostsThatReachNoOtherBroker(t *testing.T) {
+func TestRemovingABrokerWarnsOfHostsThatCanReachNoOtherBroker(t *testing.T) {
 	r := newTestCluster(t)
 	dave := r.joinedUser("dave")
 	host, err := api.NewClient(api.Config{Policy: r.deployment.Chain.Current(), Identity: r.host, Address: r.brokers["b2"].address})
@@ -136,7 +136,7 @@ func TestClusterRemoveNamesHostsThatReachNoOtherBroker(t *testing.T) {
 	}
 }
 
-func TestOneOfThreeBrokersMovesAndIsThenReplacedUnderItsName(t *testing.T) {
+func TestBrokerCanChangeAddressAndBeReplacedUnderSameName(t *testing.T) {
 	t.Parallel()
 	dave, brokers := deploymentOf(t, "b1", "b2", "b3")
 	b3 := brokers[2]
@@ -165,7 +165,7 @@ func TestOneOfThreeBrokersMovesAndIsThenReplacedUnderItsName(t *testing.T) {
 	dave.eventually("audit", "verify")
 }
 
-func TestTheOnlyBrokerLosesItsAddress(t *testing.T) {
+func TestRunbookRecoversSingleBrokerAfterAddressChange(t *testing.T) {
 	t.Parallel()
 	dave, brokers := deploymentOf(t, "b1")
 	laptop := newUser(t)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestCheckConfig(t *testing.T) {
+func TestCheckConfigAcceptsValidFilesAndReportsEachMistake(t *testing.T) {
 	t.Parallel()
 	example, err := os.ReadFile("../../packaging/examples/broker.yaml")
 	if err != nil {
@@ -66,7 +66,7 @@ func TestCheckConfig(t *testing.T) {
 	}
 }
 
-func TestCheckConfigReadsCredentials(t *testing.T) {
+func TestCheckConfigCommandReadsSystemdCredentials(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("CREDENTIALS_DIRECTORY", dir)
 	file := write(t, dir, "broker.yaml", "feed: [{name: siem, url_credential: siem}]\n")

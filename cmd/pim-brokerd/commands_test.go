@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-func TestEveryCommandHasHelpThatFits(t *testing.T) {
+func TestEveryCommandHasCompleteHelpWithinLineWidth(t *testing.T) {
 	overview := runProgram(t, 0, "help")
 	all := overview
 	for _, c := range commandLine().Commands {
@@ -39,7 +39,7 @@ func TestEveryCommandHasHelpThatFits(t *testing.T) {
 	}
 }
 
-func TestVersionFlagAndSuggestions(t *testing.T) {
+func TestVersionFlagWorksAndTyposGetSuggestions(t *testing.T) {
 	for typed, want := range map[string]struct {
 		exit int
 		says string

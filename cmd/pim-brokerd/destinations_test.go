@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/api"
 )
 
-func TestABrokerWithOtherDestinationsIsNamed(t *testing.T) {
+func TestBrokerWithMismatchedNotificationDestinationsIsReported(t *testing.T) {
 	chat := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer chat.Close()
 	same := fmt.Sprintf("notify: [{name: chat, url: 'generic+%s/sesame'}]\n", chat.URL)

@@ -97,7 +97,7 @@ const bothHostsReady = `(.* fresh +enforcing +simulated +ready\n){2}`
 
 var shortRequestID = regexp.MustCompile(`\br-[a-z2-7]{7}\b`)
 
-func TestTheTrialAcceptsTheNewestPolicyVersion(t *testing.T) {
+func TestDevModeAcceptsNewestPolicyVersion(t *testing.T) {
 	n := startTrial(t)
 	n.await("host list", bothHostsReady)
 	n.as("dave", `policy edit --yes roles.root.description=Everything 'host_addresses={db1: ["127.0.0.1"]}' `+
@@ -117,7 +117,7 @@ func TestTheTrialAcceptsTheNewestPolicyVersion(t *testing.T) {
 	n.await("host list", bothHostsReady)
 }
 
-func TestTheTrialsHostsConfirmEndsAcrossRestarts(t *testing.T) {
+func TestDevModeHostsConfirmGrantEndsAcrossRestarts(t *testing.T) {
 	n := startTrial(t)
 	first := n.tour
 	n.stop()
@@ -141,7 +141,7 @@ func TestTheTrialsHostsConfirmEndsAcrossRestarts(t *testing.T) {
 	}
 }
 
-func TestTheTrialsHostsReportAnExpiry(t *testing.T) {
+func TestDevModeHostsReportGrantExpiry(t *testing.T) {
 	n := startTrial(t)
 	n.as("alice", "request web-deploy@web1 --for 5s --why test --no-wait")
 	n.await("audit list", "ended 0 sessions")
@@ -151,7 +151,7 @@ func TestTheTrialsHostsReportAnExpiry(t *testing.T) {
 	}
 }
 
-func TestTheTrialSaysWhenItsRequestFails(t *testing.T) {
+func TestDevModeReportsFailedSampleRequest(t *testing.T) {
 	n := startTrial(t)
 	n.as("dave", "host remove db1 --why test --yes")
 	n.stop()
@@ -161,7 +161,7 @@ func TestTheTrialSaysWhenItsRequestFails(t *testing.T) {
 	}
 }
 
-func TestSetupInTheTrialLeavesTheRealSSHConfigAlone(t *testing.T) {
+func TestSettingUpSSHInDevModeLeavesTheUsersRealSSHConfigAlone(t *testing.T) {
 	n := startTrial(t)
 	const own = "Host mine\n"
 	if err := os.Mkdir(filepath.Join(n.home, ".ssh"), 0o700); err != nil {
@@ -177,7 +177,7 @@ func TestSetupInTheTrialLeavesTheRealSSHConfigAlone(t *testing.T) {
 	}
 }
 
-func TestOnlyTheTrialRunsOutsideLinux(t *testing.T) {
+func TestOnlyDevModeRunsOutsideLinux(t *testing.T) {
 	for command, isRefused := range map[string]bool{
 		"setup --address 127.0.0.1:7443 --no-start --dir /dev/null/b": true,
 		"run --config /dev/null/broker.yaml":                          true,

@@ -36,9 +36,9 @@ func failSyncsOnSignal() {
 	fmt.Fprintln(os.Stderr, "syncs fail from now on")
 }
 
-// TestABrokerWhoseDiskFailsEndsAtOnce fails the leader's syncs under it: it ends by itself, says why and what to type,
+// TestBrokerExitsAtOnceWhenDiskFails fails the leader's syncs under it: it ends by itself, says why and what to type,
 // tries none a second time, and the disk is not used again. The other two go on.
-func TestABrokerWhoseDiskFailsEndsAtOnce(t *testing.T) {
+func TestBrokerExitsAtOnceWhenDiskFails(t *testing.T) {
 	r := newTestCluster(t)
 	for range 5 {
 		_, err := r.submit(r.as("alice"), r.newRequest("alice"))

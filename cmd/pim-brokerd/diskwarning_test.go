@@ -14,7 +14,7 @@ import (
 )
 
 // The brokers share 64 MiB, of which their reserves take over a third. By b2's sample all of that came in one day.
-func TestOperatorsHearOfAFillingDiskWhileRequestsAreStillTaken(t *testing.T) {
+func TestOperatorsAreWarnedOfFillingDiskBeforeRequestsAreRefused(t *testing.T) {
 	r := newTestClusterIn(t, brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`), os.Args[0])
 	for _, name := range r.names {
 		r.kill(name)

@@ -19,7 +19,7 @@ import (
 )
 
 // Brokers that lose their history files have what release 0.3.0 left after a drop: the archive snapshot and no more.
-func TestEverythingWorksAfterDropsForOpenReviewsAndBlocks(t *testing.T) {
+func TestReviewsAndUserBlocksStillWorkAfterArchivedEventsAreDeleted(t *testing.T) {
 	corp := brokertest.NewProvider(t, "corp")
 	place := t.TempDir()
 	r := newTestClusterWithPolicy(t, func(doc *policy.Document) {

@@ -60,7 +60,7 @@ func (r *testCluster) startExim(address string) string {
 	return dir
 }
 
-func TestExim(t *testing.T) {
+func TestReplyFromEximDecidesIfMailIsDeliveredRetriedOrDiscarded(t *testing.T) {
 	r := newTestCluster(t)
 	address := freeAddress()
 	dir := r.startExim(address)

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAGrantForAHundredHostsPassesAStockRsyslog(t *testing.T) {
+func TestDefaultRsyslogDoesNotTruncateTheEventOfAGrantFor100Hosts(t *testing.T) {
 	r := newTestCluster(t)
 	dir := filepath.Dir(r.chain)
 	address := freeAddress()
@@ -73,7 +73,7 @@ func (r *testCluster) awaitExport(first int, got received) {
 	r.waitFor("the cursor to reach the end", func() bool { return r.exportCursor().Events == uint64(len(r.log(""))) })
 }
 
-func TestAnExportFromTheBeginningSurvivesTheLossOfTheLeader(t *testing.T) {
+func TestSIEMExportOfPastEventsContinuesAfterTheLeaderFails(t *testing.T) {
 	r := newTestCluster(t)
 	r.requestAndReturn()
 	last := clock()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAGrantByLabelOpensAndEndsOnAFleet(t *testing.T) {
+func TestGrantThatSelectsHostsByLabelStartsAndEndsOnEveryHost(t *testing.T) {
 	r, hosts := newFleetCluster(t, 30)
 	t.Log(r.grantByLabel(hosts))
 }

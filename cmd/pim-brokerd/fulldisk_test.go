@@ -22,8 +22,8 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// TestFullDisksStillRecordEnds has three real brokers on 64 MiB, which somebody else fills up.
-func TestFullDisksStillRecordEnds(t *testing.T) {
+// TestGrantEndsAreStillLoggedWhenDisksAreFull has three real brokers on 64 MiB, which somebody else fills up.
+func TestGrantEndsAreStillLoggedWhenDisksAreFull(t *testing.T) {
 	t.Parallel()
 	kinds := map[string]string{"ext4": `truncate -s 64M "$IMAGE"; mkfs.ext4 -q "$IMAGE"; mount -o loop "$IMAGE" "$AT"`}
 	if soak.On {
@@ -183,8 +183,9 @@ func (b *fullDiskCluster) checkOnlyEnds(events []event.Event, from int) {
 	}
 }
 
-// TestOneFullDiskOfThreeStopsNothing fills the disk of the broker that leads: another one leads, and grants go on.
-func TestOneFullDiskOfThreeStopsNothing(t *testing.T) {
+// TestClusterKeepsGrantingWithOneFullDiskOfThree fills the disk of the broker that leads: another one leads, and grants
+// go on.
+func TestClusterKeepsGrantingWithOneFullDiskOfThree(t *testing.T) {
 	full := brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`)
 	dir := t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(full, "b1"), 0o700),

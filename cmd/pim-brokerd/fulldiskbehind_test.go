@@ -24,7 +24,7 @@ func (r *testCluster) spendReserve(path string) {
 	r.must(os.Truncate(path, used))
 }
 
-func TestABrokerWithAFullDiskDropsAfterFallingBehind(t *testing.T) {
+func TestLaggingBrokerWithFullDiskCanDeleteArchivedEvents(t *testing.T) {
 	for name, c := range map[string]struct {
 		full        string
 		archivesAll bool

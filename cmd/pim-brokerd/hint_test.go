@@ -6,4 +6,6 @@ import (
 	"pim-ssh/cmd/internal/hinttest"
 )
 
-func TestEveryHintIsACommandThatTheHelpTeaches(t *testing.T) { hinttest.CheckDaemon(t, commandLine()) }
+func TestEverySuggestedCommandInHintsIsDocumentedInHelp(t *testing.T) {
+	hinttest.CheckDaemon(t, commandLine())
+}

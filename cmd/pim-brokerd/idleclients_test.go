@@ -165,8 +165,8 @@ func measureBesideIdleClients(t testing.TB, size, times int) (took []time.Durati
 	return took, most - before
 }
 
-// TestTenThousandIdleClientsShutNobodyOut, of whom a few hundred are enough outside `make soak`.
-func TestTenThousandIdleClientsShutNobodyOut(t *testing.T) {
+// TestTenThousandIdleClientsDoNotBlockOthers, of whom a few hundred are enough outside `make soak`.
+func TestTenThousandIdleClientsDoNotBlockOthers(t *testing.T) {
 	size := 10_000
 	times := 70
 	if !soak.On {

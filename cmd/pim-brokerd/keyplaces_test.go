@@ -52,7 +52,7 @@ func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 	}
 }
 
-func TestInitMakesAnECDSACAOnlyWhereThereIsNone(t *testing.T) {
+func TestInitCommandCreatesAnECDSAKeyForTheCAOnlyIfItHasNoKeyYet(t *testing.T) {
 	c := config{Dir: t.TempDir()}.withDefaults()
 	printed := func(caType statement.KeyType) (string, error) {
 		var said bytes.Buffer

@@ -20,7 +20,7 @@ func (d *cliUser) hasSaved(want int) {
 	}
 }
 
-func TestCommandsInALargeFleet(t *testing.T) {
+func TestCLIFetchesOnlyNeededHostsInLargeFleet(t *testing.T) {
 	const size = api.SmallFleet + 50
 	r := newRackCluster(t)
 	first := brokertest.Key(t)

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/rules/fsm"
 )
 
-func TestMetricsShowTheLimitsThatThePageLists(t *testing.T) {
+func TestMetricsCoverEveryDocumentedLimit(t *testing.T) {
 	r := newTestCluster(t)
 	sum := r.serveMetrics()
 	used := func(limit string) float64 { return sum(`pim_broker_limit_used_ratio{limit="`+limit+`"}`) / 3 }

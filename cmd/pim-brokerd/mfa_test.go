@@ -34,9 +34,9 @@ func requireTOTP(doc *policy.Document) {
 	doc.Roles["web-deploy"] = role
 }
 
-// TestThreatFactorsAtThreeBrokers has the same three brokers meet codes, guesses and sources that are not what they
-// seem.
-func TestThreatFactorsAtThreeBrokers(t *testing.T) {
+// TestThreat_TOTPAndSourceAddressChecksHoldAcrossThreeBrokers has the same three brokers meet codes, guesses and
+// sources that are not what they seem.
+func TestThreat_TOTPAndSourceAddressChecksHoldAcrossThreeBrokers(t *testing.T) {
 	r := newTestClusterWithPolicy(t, requireTOTP)
 	seed, enrolled := r.enrolFactor("alice")
 	r.steps(

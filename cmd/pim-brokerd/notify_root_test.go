@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestNotifyTellsEachPersonWhatConcernsThem(t *testing.T) {
+func TestEachUserIsNotifiedOfEventsThatConcernThem(t *testing.T) {
 	r := newTestClusterWithPolicy(t, func(doc *policy.Document) {
 		role := doc.Roles["root"]
 		role.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.FastApproval: policy.EndGrant}

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestNotifyLosesNothingWhileBrokersAreKilled(t *testing.T) {
+func TestNoNotificationIsLostWhenBrokersAreKilled(t *testing.T) {
 	r := newTestClusterWithPolicy(t, func(doc *policy.Document) { // so that each grant raises an alert
 		doc.Alerts = map[policy.AlertRule]policy.AlertSetting{policy.UnapprovedGrant: {Severity: policy.Warning}}
 	})

@@ -59,7 +59,7 @@ func (o openSearch) search(index, query string) (ids []string) {
 	return slices.Sorted(slices.Values(ids))
 }
 
-func TestOpenSearchTakesAFeed(t *testing.T) {
+func TestSIEMExportDeliversEachEventOnceToOpenSearch(t *testing.T) {
 	url := os.Getenv("OPENSEARCH_URL")
 	if url == "" {
 		t.Fatal("set OPENSEARCH_URL, such as http://127.0.0.1:9200")

@@ -10,7 +10,7 @@ import (
 )
 
 // The service is root without capabilities, so it cannot read files that were copied back under another account.
-func TestDataWithAnotherOwnerNamesTheFix(t *testing.T) {
+func TestDataOwnedByAnotherUserFailsWithChownHint(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "broker.yaml")
 	dir := filepath.Join(t.TempDir(), "broker")

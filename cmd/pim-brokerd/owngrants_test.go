@@ -16,7 +16,7 @@ import (
 
 // web9 reports a command and residue under alice's grant on web1, and then residue under erin's grant on web9. Brokers
 // act on alerts in order, so they have passed alice's grant when erin's is revoked.
-func TestThreatAHostEndsOnlyItsOwnGrants(t *testing.T) {
+func TestThreat_HostCannotTriggerRevocationOfOtherHostsGrants(t *testing.T) {
 	r := newTestClusterWithPolicy(t, func(doc *policy.Document) {
 		role := doc.Roles["web-deploy"]
 		role.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.Residue: policy.EndGrant}

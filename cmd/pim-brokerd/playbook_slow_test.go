@@ -25,7 +25,7 @@ func (p *playbookFleet) wantRuns(runs int) {
 	}
 }
 
-func TestThePlaybookOfAFleetIsOnRecord(t *testing.T) {
+func TestEveryAnsiblePlaybookCommandOnFleetIsInAuditLog(t *testing.T) {
 	size := 40
 	if !soak.On {
 		size = 3

@@ -157,7 +157,7 @@ func (p *postfix) await(mailbox string, count int) (mails []*mail.Message) {
 	return mails
 }
 
-func TestPostfix(t *testing.T) {
+func TestReplyFromPostfixDecidesIfMailIsDeliveredRetriedOrDiscarded(t *testing.T) {
 	r := newTestCluster(t)
 	p := r.newPostfix("a", "full", "grey", "c", "plain", "login", "implicit", "small", "never")
 	p.start("full@corp.test 452 4.2.2 Mailbox full\ngrey@corp.test 450 4.2.0 Greylisted\n")

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// TestTheRealBrokerRefusesADamagedDisk alters bytes of a stopped broker's raft.db, and cuts it: the program says what
-// to type, or nothing was harmed and it serves. It never dies of the disk.
-func TestTheRealBrokerRefusesADamagedDisk(t *testing.T) {
+// TestBrokerProcessRefusesADamagedDiskInsteadOfCrashing alters bytes of a stopped broker's raft.db, and cuts it: the
+// program says what to type, or nothing was harmed and it serves. It never dies of the disk.
+func TestBrokerProcessRefusesADamagedDiskInsteadOfCrashing(t *testing.T) {
 	t.Parallel()
 	p := newProcess(t)
 	p.start()

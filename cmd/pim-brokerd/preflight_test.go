@@ -14,8 +14,9 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// TestPreflightThatDiesMeansADamagedDisk holds each way in which the reader's process may end to what is said of it.
-func TestPreflightThatDiesMeansADamagedDisk(t *testing.T) {
+// TestDiskCountsAsDamagedIfTheCheckAtStartupCrashes holds each way in which the reader's process may end to what is
+// said of it.
+func TestDiskCountsAsDamagedIfTheCheckAtStartupCrashes(t *testing.T) {
 	for name, try := range map[string]struct {
 		does string
 		says string // "": the node is asked next

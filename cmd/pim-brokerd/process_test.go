@@ -269,8 +269,8 @@ func TestSIGTERMStopsTheBroker(t *testing.T) {
 	p.cmd = nil
 }
 
-// TestDevFindsTheCLIBesideIt has nothing of ours on PATH.
-func TestDevFindsTheCLIBesideIt(t *testing.T) {
+// TestDevModeFindsCLINextToItsOwnBinary has nothing of ours on PATH.
+func TestDevModeFindsCLINextToItsOwnBinary(t *testing.T) {
 	p := newProcess(t)
 	p.build = filepath.Join(filepath.Dir(cli(t)), "pim-brokerd")
 	p.start()
@@ -281,8 +281,8 @@ func TestDevFindsTheCLIBesideIt(t *testing.T) {
 	}
 }
 
-// TestALapseIsRecordedByTheSweep waits for the log to say what time has ended.
-func TestALapseIsRecordedByTheSweep(t *testing.T) {
+// TestGrantExpiryIsWrittenToAuditLog waits for the log to say what time has ended.
+func TestGrantExpiryIsWrittenToAuditLog(t *testing.T) {
 	t.Parallel()
 	p := newProcess(t)
 	p.start()
@@ -331,8 +331,8 @@ func TestBrokerWithoutRaftDBIsRefused(t *testing.T) {
 	}
 }
 
-// TestCommandLine holds the command line to its exit codes and to what it says.
-func TestCommandLine(t *testing.T) {
+// TestCommandLineGivesExpectedOutputAndExitCodes holds the command line to its exit codes and to what it says.
+func TestCommandLineGivesExpectedOutputAndExitCodes(t *testing.T) {
 	dir := t.TempDir()
 	used := filepath.Join(dir, "used")
 	first := runProgram(t, 0, "init", "--name", "b1", "--address", "b1:7443", "--dir", used)
@@ -384,8 +384,8 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
-// TestBootstrapRefusesAPolicyOfOtherKeys signs a policy that lists a broker of the same name.
-func TestBootstrapRefusesAPolicyOfOtherKeys(t *testing.T) {
+// TestBootstrapRefusesPolicyWithMismatchedBrokerKeys signs a policy that lists a broker of the same name.
+func TestBootstrapRefusesPolicyWithMismatchedBrokerKeys(t *testing.T) {
 	dir := t.TempDir()
 	runProgram(t, 0, "init", "--name", "b1", "--address", "b1:7443", "--dir", filepath.Join(dir, "b1"))
 	world := brokertest.New(t, nil)

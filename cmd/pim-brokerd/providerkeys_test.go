@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestAFollowerHasTheLeaderFetchAProvidersNewKey(t *testing.T) {
+func TestFollowerAsksTheLeaderToFetchAnIdentityProvidersNewKey(t *testing.T) {
 	corp := issuertest.New(t)
 	corp.Add(issuertest.User{Name: "zoe"})
 	r := newTestClusterWithPolicy(t, func(doc *policy.Document) {

@@ -18,7 +18,7 @@ func auditorOf(t testing.TB, q *logtest.Quarter) *cliUser {
 	return (&testCluster{t: t, deployment: q.Deployment}).joinedUser("frank")
 }
 
-func TestTheReportOfAGeneratedQuarterIsVerified(t *testing.T) {
+func TestAuditReportOnThreeMonthsOfGeneratedEventsPassesVerification(t *testing.T) {
 	t.Parallel()
 	q := logtest.NewQuarter(t, 2, 10, nil)
 	frank := auditorOf(t, q)

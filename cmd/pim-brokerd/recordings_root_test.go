@@ -16,8 +16,8 @@ import (
 	"pim-ssh/broker/protocol/recording"
 )
 
-// TestRecordingsLeaveRoomForRaft gives two of three brokers one small disk, and fills it with recordings.
-func TestRecordingsLeaveRoomForRaft(t *testing.T) {
+// TestRecordingsLeaveDiskSpaceForRaft gives two of three brokers one small disk, and fills it with recordings.
+func TestRecordingsLeaveDiskSpaceForRaft(t *testing.T) {
 	small := brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`)
 	dir := t.TempDir()
 	for _, name := range []string{"b1", "b2"} {

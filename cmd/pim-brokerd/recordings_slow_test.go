@@ -34,7 +34,7 @@ func (r *testCluster) waitOnDisks(of api.Recording, pieces int) {
 	}
 }
 
-func TestThreeBrokersKeepRecordings(t *testing.T) {
+func TestRecordingReplicasRecoverFromOutageCrashAndCorruption(t *testing.T) {
 	newTestClusterWithPolicy(t, brokertest.WithRecordings).steps(
 		step{"a broker that was down catches up", downBrokerCatchesUp},
 		step{"a broker that is killed while it writes loses nothing", killedWriterLosesNothing},

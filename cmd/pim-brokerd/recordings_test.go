@@ -83,7 +83,7 @@ func (r *testCluster) wantChunks(at statement.BrokerName, of api.Recording, want
 	}
 }
 
-func TestABrokerRunsWithoutItsRecordings(t *testing.T) {
+func TestBrokerRunsWhenRecordingDirectoryIsUnusable(t *testing.T) {
 	r := newTestClusterWithPolicy(t, brokertest.WithRecordings)
 	r.startAll()
 	r.kill("b1")
@@ -94,7 +94,7 @@ func TestABrokerRunsWithoutItsRecordings(t *testing.T) {
 	r.wantChunks("", r.record("", 2), 2, "b1")
 }
 
-func TestLimitsOfRecordingsInBrokerYAML(t *testing.T) {
+func TestRecordingLimitsInBrokerYAMLAreParsedAndRequireUnits(t *testing.T) {
 	c, err := readFile(write(t, t.TempDir(), "broker.yaml", "recordings: {quota: 2TiB, host_share: 5GiB, leave_free: 512MiB}"))
 	if want := (recordingstore.Limits{Quota: 2 << 40, HostShare: 5 << 30, LeaveFree: 512 << 20}); err != nil || c.Recordings != want {
 		t.Errorf("%+v, %v", c.Recordings, err)

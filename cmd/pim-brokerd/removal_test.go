@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestBrokersAreRemovedAndComeBack has the same three brokers lose their place and their disks in every way, and get
-// others.
-func TestBrokersAreRemovedAndComeBack(t *testing.T) {
+// TestRemovedOrWipedBrokersRejoinOnlyWithNewDisk has the same three brokers lose their place and their disks in every
+// way, and get others.
+func TestRemovedOrWipedBrokersRejoinOnlyWithNewDisk(t *testing.T) {
 	newTestCluster(t).steps(
 		step{"what join and quarantine say", joinAndQuarantineMessages},
 		step{"one that was removed comes back with a new disk only", removedBrokerNeedsNewDisk},

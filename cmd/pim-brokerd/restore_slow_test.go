@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestBackedUpUnderLoadAndRestored backs up while people write, kills and wipes all three, and restores.
-func TestBackedUpUnderLoadAndRestored(t *testing.T) {
+// TestBackupTakenUnderLoadRestoresWipedCluster backs up while people write, kills and wipes all three, and restores.
+func TestBackupTakenUnderLoadRestoresWipedCluster(t *testing.T) {
 	r := newTestCluster(t)
 	dave := r.joinedUser("dave")
 	frank := r.joinedUser("frank")

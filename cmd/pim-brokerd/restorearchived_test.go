@@ -110,7 +110,7 @@ func (r *backingUp) startAndVerify(frank *cliUser) {
 	r.wantSaid(frank.mustRun(0, "audit", "verify"), fmt.Sprintf("restore %d, at event", r.epoch))
 }
 
-func TestBackupAndRestoreBesideAnArchive(t *testing.T) {
+func TestBackupAndRestoreWorkWhenOldEventsAreArchived(t *testing.T) {
 	r := newBackingUp(t)
 	frank := r.joinedUser("frank")
 	early := r.checkpoint("b1", 1)

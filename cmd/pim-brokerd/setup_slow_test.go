@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestClusterAddMakesWaitingBrokersVote(t *testing.T) {
+func TestClusterAddTurnsNewlySetUpBrokersIntoVoters(t *testing.T) {
 	t.Parallel()
 	b1, first := startWaitingBroker(t, "b1")
 	_, second := startWaitingBroker(t, "a2") // clients ask it first, also while it waits

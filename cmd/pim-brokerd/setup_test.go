@@ -208,7 +208,7 @@ func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
 	mustSay(t, dave.init(broker.Conflict.ExitCode(), second), "already joined", "pim-ssh cluster add CODE")
 }
 
-func TestUsedLineOpensNothing(t *testing.T) {
+func TestJoinCodeWorksOnlyOnce(t *testing.T) {
 	t.Parallel()
 	b1, line := startWaitingBroker(t, "b1")
 	early := meet(t, parseJoinCode(t, line))
@@ -234,7 +234,7 @@ func TestUsedLineOpensNothing(t *testing.T) {
 	mallory.mustNotHaveJoined()
 }
 
-func TestUnusableLinesGetAClearError(t *testing.T) {
+func TestUnusableJoinCodesGetClearError(t *testing.T) {
 	t.Parallel()
 	b1, replaced := startWaitingBroker(t, "b1")
 	line := parseJoinCode(t, b1.line())
@@ -278,7 +278,7 @@ func TestUnusableLinesGetAClearError(t *testing.T) {
 	dave.init(0, b1.line())
 }
 
-func TestSetupNamesTheBrokerAndKeepsItsSettings(t *testing.T) {
+func TestSetupCommandKeepsTheBrokersNameAndSettingsWhenRepeated(t *testing.T) {
 	t.Parallel()
 	b := installBroker(t, "")
 	run := func(words ...string) (result setupJSON) {
@@ -308,7 +308,7 @@ func TestSetupNamesTheBrokerAndKeepsItsSettings(t *testing.T) {
 	mustSay(t, runProgram(t, 1, "setup", "--address", "b7:7444", "--config", b.config, "--dir", t.TempDir()), "keeps the data in")
 }
 
-func TestWaitingBrokerStopsAtSIGTERMAndKeepsItsLine(t *testing.T) {
+func TestUnjoinedBrokerStopsOnSIGTERMAndKeepsItsJoinCode(t *testing.T) {
 	t.Parallel()
 	b1, line := startWaitingBroker(t, "b1")
 	check(t, b1.cmd.Process.Signal(syscall.SIGTERM))

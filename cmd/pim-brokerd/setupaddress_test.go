@@ -33,7 +33,7 @@ func (b *newBroker) mustBeUntouched() {
 	}
 }
 
-func TestSetupAndInitRefuseBeforeTheyWrite(t *testing.T) {
+func TestSetupAndInitRefuseInvalidAddressOrNameBeforeWriting(t *testing.T) {
 	t.Parallel()
 	for _, address := range []string{"0.0.0.0:7443", "[::]:7443", "[::ffff:0.0.0.0]:7443", "::", ":7443", "b1:0", "b1:70000",
 		"fd00::5:7443", "[fe80::1%eth0]:7443", "https://b1:7443"} {
@@ -64,7 +64,7 @@ func TestSetupAndInitAcceptEveryKindOfAddress(t *testing.T) {
 	}
 }
 
-func TestSecondSetupFollowsTheAddressButKeepsTheUsersChoices(t *testing.T) {
+func TestRepeatedSetupUpdatesAddressButKeepsCustomSettings(t *testing.T) {
 	t.Parallel()
 	b := installBroker(t, "")
 	b.setupAt("localhost:7443")
@@ -80,7 +80,7 @@ func TestSecondSetupFollowsTheAddressButKeepsTheUsersChoices(t *testing.T) {
 	b.mustHave("chosen", "127.0.0.1:7443")
 }
 
-func TestSetupKeepsTheNameOfABrokerThatHadAPolicy(t *testing.T) {
+func TestSetupCommandDoesNotRenameABrokerThatHasJoinedADeployment(t *testing.T) {
 	t.Parallel()
 	b, line := startWaitingBroker(t, "b1")
 	dave := newUser(t)
@@ -96,7 +96,7 @@ func TestSetupKeepsTheNameOfABrokerThatHadAPolicy(t *testing.T) {
 	b.mustHave("b1", b.address)
 }
 
-func TestRunFailsAtOnceIfWaitingCannotHelp(t *testing.T) {
+func TestRunFailsAtOnceOnBusyOrInvalidListenAddress(t *testing.T) {
 	t.Parallel()
 	b := installBroker(t, "b1")
 	b.setup()

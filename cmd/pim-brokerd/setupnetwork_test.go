@@ -108,7 +108,7 @@ func (i *impostor) answer(user net.Conn, status int, body any) {
 	fmt.Fprintf(secure, "HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s", status, len(data), data)
 }
 
-func TestThreatTheNetworkCannotSwapANewBrokersKeys(t *testing.T) {
+func TestThreat_TheNetworkCannotSwapANewBrokersKeys(t *testing.T) {
 	b1, network, line := brokerBehindProxy(t)
 	genuine := meet(t, parseJoinCode(t, line)).Setup
 	mallory := newImpostor(t)
@@ -151,7 +151,7 @@ func TestThreatTheNetworkCannotSwapANewBrokersKeys(t *testing.T) {
 	dave.init(0, line)
 }
 
-func TestThreatANewBrokerCannotSwapItsKeysOrThePolicy(t *testing.T) {
+func TestThreat_ANewBrokerCannotSwapItsKeysOrThePolicy(t *testing.T) {
 	b1, line := startWaitingBroker(t, "b1")
 	dave := newUser(t)
 	mallory := newUser(t)
@@ -193,7 +193,7 @@ func (u untilAccepted) Write(data []byte) (int, error) {
 	return u.Writer.Write(data)
 }
 
-func TestInterruptedInitContinues(t *testing.T) {
+func TestInterruptedInitCommandResumesWhenRunAgain(t *testing.T) {
 	b1, network, line := brokerBehindProxy(t)
 	dave := newUser(t)
 	check(t, os.MkdirAll(filepath.Dir(dave.file(userPolicy)), 0o700))

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// TestStatusIsOneLine of what systemctl status shows.
-func TestStatusIsOneLine(t *testing.T) {
+// TestSystemdStatusSummarizesBrokerStateInOneLine of what systemctl status shows.
+func TestSystemdStatusSummarizesBrokerStateInOneLine(t *testing.T) {
 	refused := map[statement.BrokerName]transport.Refusal{"b2": {Why: "refused: b4 is no member"},
 		"b1": {Why: "refused: b4 waits"}}
 	for name, c := range map[string]struct {

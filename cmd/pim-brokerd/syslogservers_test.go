@@ -30,7 +30,7 @@ func (r *testCluster) newCertificate(path, ip string) {
 
 // Like Logstash's tcp input, the server splits at newlines and does not know octet counting:
 // https://github.com/logstash-plugins/logstash-input-syslog/issues/65
-func TestNetty(t *testing.T) {
+func TestSyslogExportWorksWithNewlineFramedNettyServer(t *testing.T) {
 	for _, protocol := range []string{"TLSv1.3", "TLSv1.2"} {
 		t.Run(protocol, func(t *testing.T) {
 			r := newTestCluster(t)
@@ -54,7 +54,7 @@ func TestNetty(t *testing.T) {
 	}
 }
 
-func TestRsyslogGetsEveryRowOnceItIsSetUpCorrectly(t *testing.T) {
+func TestRsyslogReceivesEveryEventOnceMisconfigurationIsFixed(t *testing.T) {
 	for name, c := range map[string]struct {
 		parameters, want string
 		attempts         uint64
@@ -89,7 +89,7 @@ func TestRsyslogGetsEveryRowOnceItIsSetUpCorrectly(t *testing.T) {
 	}
 }
 
-func TestRsyslogWithoutTLSBehindAProxy(t *testing.T) {
+func TestSyslogExportReachesPlainRsyslogBehindTLSProxy(t *testing.T) {
 	r := newTestCluster(t)
 	dir := t.TempDir()
 	proxy := freeAddress()

@@ -10,9 +10,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestTheLeaderKilledUnderLoad kills leaders -9 and stops one in order, and holds every log to everything that was ever
-// acknowledged.
-func TestTheLeaderKilledUnderLoad(t *testing.T) {
+// TestKillingLeaderUnderLoadLosesNoAcknowledgedWrite kills leaders -9 and stops one in order, and holds every log to
+// everything that was ever acknowledged.
+func TestKillingLeaderUnderLoadLosesNoAcknowledgedWrite(t *testing.T) {
 	r := newTestCluster(t)
 	writing, stop := r.startWriters()
 	defer stop()

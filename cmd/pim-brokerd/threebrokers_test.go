@@ -13,8 +13,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestThreeBrokersAnswerAsOne has the same three brokers go through everything after which all three go on.
-func TestThreeBrokersAnswerAsOne(t *testing.T) {
+// TestThreeBrokersGiveConsistentAnswersThroughFailures has the same three brokers go through everything after which all
+// three go on.
+func TestThreeBrokersGiveConsistentAnswersThroughFailures(t *testing.T) {
 	newTestCluster(t).steps(
 		step{"any takes a write and all show it", everyBrokerTakesWrites},
 		step{"a follower's answer is the leader's own", followerAnswersAsTheLeader},

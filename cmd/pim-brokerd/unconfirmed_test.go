@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker"
 )
 
-func TestMetricsCountTheHostsThatHaveNotConfirmedAnEnd(t *testing.T) {
+func TestMetricsCountRevocationsThatHostsHaveNotConfirmed(t *testing.T) {
 	r := newTestCluster(t)
 	sum := r.serveMetrics()
 	asked := r.newRequest("alice")

@@ -10,7 +10,7 @@ import (
 )
 
 // Only root can connect to PAM's socket, so its requests must not be served on any other.
-func TestEachSocketFromSystemdServesOnlyItsOwnCaller(t *testing.T) {
+func TestEachSocketFromSystemdServesOnlyItsIntendedCaller(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

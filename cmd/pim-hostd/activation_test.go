@@ -32,7 +32,7 @@ func printSockets() {
 	os.Exit(0)
 }
 
-func TestNotifyReachesSystemdOrLogsWhyNot(t *testing.T) {
+func TestFailureToNotifySystemdOfReadinessIsLogged(t *testing.T) {
 	var log strings.Builder
 	logger := slog.New(slog.NewTextHandler(&log, nil))
 	path := t.TempDir() + "/s"

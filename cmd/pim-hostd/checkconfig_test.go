@@ -72,7 +72,7 @@ func TestCheckConfigWorksWithoutRootAndWritesNothing(t *testing.T) {
 	}
 }
 
-func TestCheckConfigRequiresOnlyANamedFileToExist(t *testing.T) {
+func TestCheckConfigAllowsMissingDefaultFileButNotExplicitOne(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "host.yaml")
 	if said := runHostd(t, 1, "check-config", missing); !strings.Contains(said, "no such file") {
 		t.Errorf("got %q", said)
@@ -85,7 +85,7 @@ func TestCheckConfigRequiresOnlyANamedFileToExist(t *testing.T) {
 
 // Release 0.3.0 accepted these files and saved them as its fallback copy. After an upgrade the host must go on using
 // the same exemptions, forwarder and pool, and say what is wrong.
-func TestUpgradeKeepsTheSettingsOfAFileThatIsNowRefused(t *testing.T) {
+func TestHostKeepsItsSettingsIfAnUpgradeMakesHostYAMLInvalid(t *testing.T) {
 	const first = exemptBackup + "broker: proxy:7443\npool: {name: app, chain: /etc/chain, key: /etc/key}\n"
 	want, err := readConfig(writeConfig(t, first))
 	if err != nil {
@@ -116,14 +116,14 @@ func TestUpgradeKeepsTheSettingsOfAFileThatIsNowRefused(t *testing.T) {
 	}
 }
 
-func TestPoolWithoutValidSettingsReturnsTheMistake(t *testing.T) {
+func TestPoolEnrolmentReportsSyntaxErrorInHostYAML(t *testing.T) {
 	path := writeConfig(t, "pol: {name: app}\n")
 	if _, err := poolConfig(io.Discard, path, path+".none"); err == nil || !strings.Contains(err.Error(), path+":1:1") {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestCheckConfigWarnsOfJoinedCommands(t *testing.T) {
+func TestCheckConfigWarnsOfAccidentallyMergedExemptCommands(t *testing.T) {
 	for mistake, list := range map[string]string{
 		"a forgotten dash":  "commands:\n      - /usr/bin/rm /run/lock\n        /usr/bin/true\n",
 		"an indented dash":  "commands:\n      - /usr/bin/rm /run/lock\n        - /usr/bin/true\n",

@@ -60,7 +60,7 @@ func TestEachCommandHasHelpWithAnExample(t *testing.T) {
 	}
 }
 
-func TestCommandLine(t *testing.T) {
+func TestInvalidCommandLinesGetSpecificErrors(t *testing.T) {
 	for _, c := range []struct {
 		typed string
 		exit  int

@@ -83,7 +83,7 @@ func TestReadConfigRefusesMistakes(t *testing.T) {
 	}
 }
 
-func TestAnExemptionIsForRootOnlyIfItNamesNoOtherAccount(t *testing.T) {
+func TestExemptionRunAsAccountDefaultsToRoot(t *testing.T) {
 	c, err := parseConfig("host.yaml", []byte(exemptBackup+"  - {account: backup, as: postgres, commands: [/bin/id]}\n"))
 	if err != nil || c.Exempt[0].As != "root" || c.Exempt[1].As != "postgres" {
 		t.Errorf("got %+v, %v", c.Exempt, err)
@@ -107,7 +107,7 @@ func TestAKeyThatIsRemovedFromTheFileIsNoLongerExempt(t *testing.T) {
 	}
 }
 
-func TestAMistakeIsLoggedOnceAndNotAtEachLogin(t *testing.T) {
+func TestConfigErrorIsLoggedOnceNotAtEachLogin(t *testing.T) {
 	var log strings.Builder
 	path := writeConfig(t, "a mistake")
 	e := newExemptions(path, path+".none", slog.New(slog.NewTextHandler(&log, nil)))
@@ -116,7 +116,7 @@ func TestAMistakeIsLoggedOnceAndNotAtEachLogin(t *testing.T) {
 	}
 }
 
-func TestADamagedCopyExemptsNobody(t *testing.T) {
+func TestDamagedFallbackConfigExemptsNobody(t *testing.T) {
 	path := writeConfig(t, exemptBackup+"---\nbroker: a:1\n")
 	if c, _ := currentConfig(path, writeConfig(t, exemptBackup+"unknown: 1\n")); len(c.Exempt) > 0 {
 		t.Errorf("got %+v", c.Exempt)
@@ -124,7 +124,7 @@ func TestADamagedCopyExemptsNobody(t *testing.T) {
 }
 
 // A stale copy would bring back old exemptions after the next mistake.
-func TestSaveConfigReportsACopyThatItCannotUpdate(t *testing.T) {
+func TestSaveConfigFailsIfFallbackCopyCannotBeUpdated(t *testing.T) {
 	path := writeConfig(t, exemptBackup)
 	dir := filepath.Dir(path)
 	none := path + ".none"
@@ -140,7 +140,7 @@ func TestSaveConfigReportsACopyThatItCannotUpdate(t *testing.T) {
 
 // A mistake in host.yaml removes no exemption: the last valid copy counts, also for an agent that starts. A valid
 // change counts at once.
-func TestBrokenConfigKeepsTheLastOne(t *testing.T) {
+func TestInvalidConfigFallsBackToLastValidOne(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "host.yaml")
 	last := filepath.Join(dir, "last.yaml")

@@ -48,7 +48,7 @@ func TestParseDoctorOptions(t *testing.T) {
 	}
 }
 
-func TestPrintReportHasTheNextStep(t *testing.T) {
+func TestDoctorReportPrintsSuggestedFixForEachFinding(t *testing.T) {
 	var b strings.Builder
 	r := doctor.Report{Host: "db1", Mode: "enforcing", Version: "0.1.0", Policy: 3}
 	if err := printReport(&b, r); err != nil || !strings.HasSuffix(b.String(), "\nno problems found\n") {
@@ -96,7 +96,7 @@ func (h *testHost) doctor(o doctorOptions) (ids []string) {
 	return ids
 }
 
-func TestTheAgentReadsTheFindingsOfAHostWithoutAReadablePolicy(t *testing.T) {
+func TestAgentCanReadDoctorsFindingsEvenIfTheHostHasNoPolicy(t *testing.T) {
 	out, err := json.Marshal(doctor.Report{CheckedAt: 1,
 		Findings: []doctor.Finding{finding.New(finding.NotEnrolled, "a", "b", "c")}})
 	if err != nil {
@@ -144,7 +144,7 @@ func TestEachFlagOfDoctorSelectsItsChecks(t *testing.T) {
 	}
 }
 
-func TestDoctorSavesOnlyValidSettingsAndFailsIfItCannotCheck(t *testing.T) {
+func TestDoctorSavesAFallbackCopyOfHostYAMLOnlyIfItIsValid(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -174,7 +174,7 @@ func TestDoctorSavesOnlyValidSettingsAndFailsIfItCannotCheck(t *testing.T) {
 	h.want(runDoctor(t.Context(), doctorOptions{enforcement: true}), "no space left")
 }
 
-func TestCloudAgentIsOnlyAWarning(t *testing.T) {
+func TestDoctorOnlyWarnsAboutCloudManagementAgent(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

@@ -14,7 +14,7 @@ import (
 // noSystemd is the error with which the first run of enforce fails on a testHost.
 const noSystemd = "systemd does not answer"
 
-func TestEnforceBeginsOnlyWithAnEnrolmentAndValidSettings(t *testing.T) {
+func TestEnforcementStartsOnlyIfHostIsEnrolledAndItsSettingsAreValid(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -61,7 +61,7 @@ func TestTheAgentReappliesThePolicyOnlyWhileTheHostEnforces(t *testing.T) {
 	h.want(reapply(t.Context()), "no such file")
 }
 
-func TestNothingChangesWithoutTheLock(t *testing.T) {
+func TestEnforcementChangeDoesNotRunIfLockIsUnavailable(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -72,7 +72,7 @@ func TestNothingChangesWithoutTheLock(t *testing.T) {
 	h.want(withLock(t.Context(), change), enforceLock)
 }
 
-func TestObserveAndReleaseReportSuccessOnlyIfTheyUndidEverything(t *testing.T) {
+func TestCommandsThatEndEnforcementFailUnlessTheyUndoEverything(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

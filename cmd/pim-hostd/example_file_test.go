@@ -10,7 +10,7 @@ import (
 
 const exampleFile = "../../packaging/examples/host.yaml"
 
-func TestExampleHasOnlyDefaults(t *testing.T) {
+func TestExampleHostYAMLEqualsDefaults(t *testing.T) {
 	without, err := readConfig("testdata/none.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestExampleHasOnlyDefaults(t *testing.T) {
 }
 
 // The lines of the example behind # must be valid too.
-func TestExampleCommentsAreValid(t *testing.T) {
+func TestCommentedOutSettingsInExampleHostYAMLAreValid(t *testing.T) {
 	text, err := os.ReadFile(exampleFile)
 	if err != nil {
 		t.Fatal(err)

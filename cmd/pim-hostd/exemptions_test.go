@@ -8,7 +8,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestObserveDoesNotListWhatAPatternAllows(t *testing.T) {
+func TestListOfSudoCommandsThatWouldBeRefusedOmitsExemptOnes(t *testing.T) {
 	f := proposal{plan: configfiles.Plan{Exempt: []configfiles.Exempt{{Account: "nagios", As: "root",
 		Patterns: []policy.Pattern{"/bin/df *", "/sbin/smartctl -x /dev/*", "/bin/x sd[a-c]"}}}}}
 	for command, want := range map[string]bool{"/bin/df": true, "/bin/df -h /var": true, "/bin/dfx": false,

@@ -86,7 +86,7 @@ func (h *testHost) join(line invite.Line, enforces bool) (mode string, err error
 	return result.Mode, err
 }
 
-func TestJoinNeverTurnsEnforcementOffAndTurnsItOnOnlyWithCustodians(t *testing.T) {
+func TestJoinCommandTurnsEnforcementOnOnlyIfThePolicyHasCustodians(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -117,7 +117,7 @@ func TestJoinNeverTurnsEnforcementOffAndTurnsItOnOnlyWithCustodians(t *testing.T
 	h.want(setMode(t.Context(), true, false), platform.PAM.Tool)
 }
 
-func TestARepeatedJoinReportsTheModeOrTheStepThatFailed(t *testing.T) {
+func TestRepeatedJoinCommandReportsTheHostsModeOrTheStepThatFailed(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -180,7 +180,7 @@ func TestARepeatedJoinReportsTheModeOrTheStepThatFailed(t *testing.T) {
 	}
 }
 
-func TestJoinWritesHostYAMLAndKeepsItsMode(t *testing.T) {
+func TestJoinCommandKeepsTheFilePermissionsOfHostYAML(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -204,7 +204,7 @@ func TestJoinWritesHostYAMLAndKeepsItsMode(t *testing.T) {
 	h.want(writeJoinConfig(configFile, in, statement.Ed25519, ""), "")
 }
 
-func TestJoinWithAPoolsLineLeavesRenewalButNotTheModeToTheTimer(t *testing.T) {
+func TestJoiningAPoolEnablesTheTimerThatRenewsTheEnrolment(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

@@ -16,7 +16,7 @@ import (
 
 // The first enforcement lists what sudo and sshd logged while the host observed. For service accounts it prints valid
 // lines for host.yaml.
-func TestFirstEnforceListsWhatItRefuses(t *testing.T) {
+func TestFirstEnforcementListsPastLoginsAndSudoRunsThatItWouldRefuse(t *testing.T) {
 	sudo := `   alice : TTY=pts/0 ; PWD=/home/alice ; USER=root ; COMMAND=/usr/bin/systemctl restart nginx
   backup : PWD=/ ; USER=root ; COMMAND=/usr/bin/rsync --server
   backup : PWD=/ ; USER=root ; COMMAND=/usr/bin/rsync --server
@@ -88,7 +88,7 @@ func newKeyText(t *testing.T) statement.Key {
 }
 
 // If the policy has no custodians and the console refuses root, nobody has a way in.
-func TestTheFirstEnforceNeedsAWayBackIn(t *testing.T) {
+func TestFirstEnforcementRequiresCustodiansOrConsoleAccess(t *testing.T) {
 	f := hostPlan{host: "db1", plan: configfiles.Plan{Console: policy.ConsoleRefuses}, doc: &policy.Document{}}
 	var output strings.Builder
 	f.printFirstEnforce(t.Context(), &output, io.Discard, hostUse{})
@@ -101,7 +101,7 @@ func TestTheFirstEnforceNeedsAWayBackIn(t *testing.T) {
 	}
 }
 
-func TestRunsOfSudoRsAreCounted(t *testing.T) {
+func TestCommandsThatSudoRSLoggedInTheJournalAreCounted(t *testing.T) {
 	got := countSudoCommands("zabbix :  PWD=/root ; USER=root ; COMMAND=/usr/bin/ls /root\n" +
 		"zabbix : TTY=/dev/pts/0 ; PWD=/root ; USER=root ; COMMAND=/usr/bin/ls /root\n" +
 		"zabbix :  PWD=/ ; USER=postgres ; COMMAND=/usr/bin/id \n" +

@@ -51,7 +51,7 @@ func (h *testHost) stderrOf(run func()) string {
 	return string(printed)
 }
 
-func TestTheFirstEnforceNeedsConfirmationIfNoRoleSelectsTheHost(t *testing.T) {
+func TestFirstEnforcementNeedsConfirmationIfNoRoleSelectsTheHost(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -91,7 +91,7 @@ func TestJoinInAScriptDoesNotEnforceIfNoRoleSelectsTheHost(t *testing.T) {
 	h.want(confirmEnrolment(t.Context(), h.agentDir(), false), "")
 }
 
-func TestJoinInAScriptOnlyWarnsOfAnAddressOrAPoolWithoutRoles(t *testing.T) {
+func TestJoinInAScriptOnlyWarnsIfTheAddressIsWrongOrThePoolHasNoRoles(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -111,7 +111,7 @@ func TestJoinInAScriptOnlyWarnsOfAnAddressOrAPoolWithoutRoles(t *testing.T) {
 	wantWarning("no role selects")
 }
 
-func TestReplaceChecksAndAsksBeforeItChangesTheHost(t *testing.T) {
+func TestReplacingAnEnrolmentAsksForConfirmationBeforeChangingTheHost(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -145,7 +145,7 @@ func TestReplaceChecksAndAsksBeforeItChangesTheHost(t *testing.T) {
 	replace("y", "restart pim-hostd.service", "app-vm1", line.Address)
 }
 
-func TestWithoutCustodiansTheFirstEnforceSaysHowToOpenTheConsole(t *testing.T) {
+func TestFirstEnforcementSuggestsARootPasswordIfThereAreNoCustodians(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -158,7 +158,7 @@ func TestWithoutCustodiansTheFirstEnforceSaysHowToOpenTheConsole(t *testing.T) {
 	}
 }
 
-func TestJoinLeavesOutWhatNeedsNoDecision(t *testing.T) {
+func TestBriefJoinOutputOmitsDetailsThatNeedNoAction(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -181,7 +181,7 @@ func TestJoinLeavesOutWhatNeedsNoDecision(t *testing.T) {
 	}
 }
 
-func TestReplaceFallsBackToTheBrokerOnThisMachine(t *testing.T) {
+func TestReplacingAnEnrolmentFallsBackToTheBrokerOnTheSameMachine(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestJoinDoubtsTheAddressOfAnotherMachine(t *testing.T) {
+func TestJoinDetectsAddressBelongingToAnotherMachine(t *testing.T) {
 	hostname, _ := os.Hostname()
 	own, _, _ := strings.Cut(strings.ToLower(hostname), ".")
 	for address, isOwn := range map[string]bool{

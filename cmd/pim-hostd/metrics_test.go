@@ -20,7 +20,7 @@ func (s samples) byName() map[string]float64 {
 	return values
 }
 
-func TestOnlyAHaltCountsAsNotGranting(t *testing.T) {
+func TestMetricsShowHostAsNotGrantingOnlyWhenTheAgentHasHalted(t *testing.T) {
 	findings := []finding.Finding{{Kind: "other_way"}, {Kind: "other_way", Accepted: true}, {Kind: finding.Unfit}}
 	cutOff := hoststate.State{Findings: []hoststate.Finding{hoststate.RefusesEverything("contact_stale", "", "")}}
 	for halt, granting := range map[error]float64{nil: 1, errors.New("the policy has forked"): 0} {
@@ -35,7 +35,7 @@ func TestOnlyAHaltCountsAsNotGranting(t *testing.T) {
 }
 
 // 0.2.0 served those of Prometheus's collector.
-func TestProcessMetricsAreThoseOfPrometheus(t *testing.T) {
+func TestProcessMetricsMatchPrometheusCollector(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{Namespace: "pim"}))
 	families, err := registry.Gather()

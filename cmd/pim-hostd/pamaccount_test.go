@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/doctor"
 )
 
-func TestDoctorGetsTheVerdictOfLibpam(t *testing.T) {
+func TestDoctorChecksAccountsThroughRealPAMStack(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

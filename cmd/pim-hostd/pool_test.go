@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheTimerEnrolsAPoolsMachineAndTriesToEnforceUntilThatWorks(t *testing.T) {
+func TestTimerOnAPoolHostRetriesEnforcementUntilItSucceeds(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -57,7 +57,7 @@ func TestTheTimerEnrolsAPoolsMachineAndTriesToEnforceUntilThatWorks(t *testing.T
 }
 
 // The provider's token is what tells a copy of a disk from the machine that it was made of.
-func TestACloudMachineProvesItsNameAgainAfterEachBoot(t *testing.T) {
+func TestCloudPoolHostReauthenticatesAfterEachBoot(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

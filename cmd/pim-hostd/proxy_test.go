@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/join"
 )
 
-func TestJoinSavesItsProxyForPoolsAndDoctor(t *testing.T) {
+func TestProxyUsedToJoinIsSavedForLaterCommands(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -63,7 +63,7 @@ func TestMistakesInHostYAMLDoNotShowTheProxyPassword(t *testing.T) {
 	}
 }
 
-func TestJoinNeitherReplacesAProxyNorSavesAnUntriedOne(t *testing.T) {
+func TestJoinCommandNeverSavesAProxyThatIsUntestedOrWouldReplaceAnother(t *testing.T) {
 	chain := brokertest.New(t, nil).Chain
 	for old, isRepeated := range map[string]bool{"broker: b1:1\nproxy: http://old\n": false, "broker: b1:1\n": true} {
 		got, err := configWith("host.yaml", []byte(old), join.Invitation{Chain: chain, IsRepeated: isRepeated}, statement.Ed25519, "http://new")

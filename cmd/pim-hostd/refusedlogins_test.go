@@ -9,7 +9,7 @@ import (
 )
 
 // A custodian's key that is used alone must be reported. Successful entries are reported elsewhere.
-func TestRefusedLoginsNameTheKeys(t *testing.T) {
+func TestRefusedBreakGlassLoginIsReportedWithKeysUsed(t *testing.T) {
 	const journal = `Accepted key ED25519 SHA256:one found at /etc/ssh/pim-ssh-breakglass:3
 Failed publickey for breakglass from 192.0.2.7 port 47552 ssh2: ED25519 SHA256:other
 Partial publickey for breakglass from 192.0.2.7 port 47552 ssh2: ED25519 SHA256:one
@@ -28,7 +28,7 @@ Disconnected from user breakglass 192.0.2.8 port 1
 }
 
 // A custodian's key must also be reported if sshd ends the connection after too many other keys, or after its timeout.
-func TestRefusedLoginsWithoutAProperEndAreNamed(t *testing.T) {
+func TestBreakGlassLoginCutOffBySSHDIsStillReported(t *testing.T) {
 	const taken = "Partial publickey for breakglass from 192.0.2.7 port 40322 ssh2: ED25519 SHA256:one\n"
 	want := []string{"break-glass login from 192.0.2.7 without enough keys; accepted ED25519 SHA256:one"}
 	var r refusedLogins
@@ -53,7 +53,7 @@ func TestRefusedLoginsWithoutAProperEndAreNamed(t *testing.T) {
 }
 
 // journalctl is left out only while the header of each journal is known, and the same.
-func TestJournalHeadsChangeWithEachJournal(t *testing.T) {
+func TestNewJournalEntriesAreDetectedFromJournalFileHeaders(t *testing.T) {
 	volatile := t.TempDir()
 	persistent := t.TempDir()
 	write := func(dir string, head []byte) string {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestObserveAndReleaseNameTheBlockedKeysThatWorkAgain(t *testing.T) {
+func TestEndingEnforcementListsTheBlockedKeysThatWillWorkAgain(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

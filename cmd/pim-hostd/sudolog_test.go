@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestSudoLinesOfAnEarlierReleaseAreMovedOnce(t *testing.T) {
+func TestSudoLogOfEarlierReleaseIsMigratedOnce(t *testing.T) {
 	agentDir, err := storage.NewAgentDir(t.TempDir(), slog.New(slog.DiscardHandler), time.Now)
 	if err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ func (h *testHost) unitEnds(unit, prints, code string) {
 }
 
 // The agent starts grants if doctor has no findings, so a doctor that failed must not look like that.
-func TestOnlyACompleteReportOfDoctorIsBelieved(t *testing.T) {
+func TestFailedDoctorRunIsNotTreatedAsNoFindings(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -57,7 +57,7 @@ func TestOnlyACompleteReportOfDoctorIsBelieved(t *testing.T) {
 	}
 }
 
-func TestEachFullRoundComparesThePackage(t *testing.T) {
+func TestPackageFilesAreVerifiedOncePerHour(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -76,7 +76,7 @@ func TestEachFullRoundComparesThePackage(t *testing.T) {
 	}
 }
 
-func TestAnOwnAccountIsMadeOnlyIfItsUnitSucceedsSilently(t *testing.T) {
+func TestAccountCreationFailsIfItsSystemdUnitFailsOrPrintsAnything(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -96,7 +96,7 @@ func TestAnOwnAccountIsMadeOnlyIfItsUnitSucceedsSilently(t *testing.T) {
 	h.want(order(), accountOrderFile)
 }
 
-func TestMakeAccountPrintsARefusalAndRequiresAnOrder(t *testing.T) {
+func TestMakeAccountCommandRunsOnlyWithARequestFileFromTheAgent(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return
@@ -112,7 +112,7 @@ func TestMakeAccountPrintsARefusalAndRequiresAnOrder(t *testing.T) {
 }
 
 // Nothing would refuse a login to the new account on a host that has stopped enforcing meanwhile.
-func TestAMadeAccountHasNoKeysOrIsExpired(t *testing.T) {
+func TestNewAccountDoesNotInheritAnEarlierOwnersSSHKeys(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

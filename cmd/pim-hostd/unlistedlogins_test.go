@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestUnlistedLoginsAreCounted(t *testing.T) {
+func TestLoginsWithPasswordOrUnlistedKeyAreCountedFromJournal(t *testing.T) {
 	doc := brokertest.New(t, nil).Chain.Current()
 	listed := doc.People["alice"].Keys[0]
 	ca := doc.CAKeys()[0]

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/protocol/invite"
 )
 
-func TestTheAgentDoesNotStartOnAnIncompleteMachine(t *testing.T) {
+func TestAgentDoesNotStartWithoutHelperAccountOrEnrolment(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
 		return

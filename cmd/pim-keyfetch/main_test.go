@@ -60,7 +60,7 @@ func serveOnce(t *testing.T) (socket string, exit <-chan int) {
 	return socket, exited
 }
 
-func TestOnlyTheProvidersOwnAnswerGivesKeys(t *testing.T) {
+func TestKeyFetchRequiresProvidersValidTLSCertificate(t *testing.T) {
 	provider := brokertest.NewProvider(t, "corp")
 	server := hosttest.NewKeyServer(t, provider)
 	doc := brokertest.New(t, nil).NextPolicy(func(doc *policy.Document) { server.AddTo(doc, provider) })
@@ -80,7 +80,7 @@ func TestOnlyTheProvidersOwnAnswerGivesKeys(t *testing.T) {
 	}
 }
 
-func TestAnInvalidCallIsAnsweredWithTheReason(t *testing.T) {
+func TestInvalidRequestToTheKeyFetcherGetsAnErrorThatSaysWhy(t *testing.T) {
 	const versions = "have different versions"
 	file := must(os.Open(os.DevNull))
 	defer file.Close()
@@ -112,7 +112,7 @@ func TestAnInvalidCallIsAnsweredWithTheReason(t *testing.T) {
 	}
 }
 
-func TestExitCodes(t *testing.T) {
+func TestExitCodeIs1AfterAgentHangUpAnd2ForBadUsage(t *testing.T) {
 	hungUp := func() *os.File {
 		pair := must(unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0))
 		unix.Close(pair[1])

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/protocol/recording"
 )
 
-func TestRequiredRecordingOfSudoNeedsAnAgentButNoTerminalLog(t *testing.T) {
+func TestSudoThatMustBeRecordedIsRefusedWithoutAnAgent(t *testing.T) {
 	s := newSudoer(t, "required", "!log_output")
 	wantOutput(t, s.sh(t, `sudo echo ran`), "ran\n")
 	check(t, os.Remove(s.socket))
@@ -25,7 +25,7 @@ func TestRequiredRecordingOfSudoNeedsAnAgentButNoTerminalLog(t *testing.T) {
 }
 
 // The test plays the PAM module, and accepts nothing. The recorder's own streams are files.
-func TestRecorderOffersOnlyPipesAndFailsUnlessSudoAcceptsThem(t *testing.T) {
+func TestRecorderOffersSudoOnlyPipesAsItsStandardStreams(t *testing.T) {
 	d := newWorkDir(t)
 	d.put(t, "input", "")
 	for files, offered := 8, false; !offered; files++ {

@@ -44,7 +44,7 @@ func (d *workDir) limitedLogin(t *testing.T, limit, flags, command string) *exec
 }
 
 // Each limit stops the recorder at another step, or not at all.
-func TestLoginOnAHostWithoutResourcesContinuesMarkedOrIsRefused(t *testing.T) {
+func TestLoginThatRunsOutOfResourcesNeverGoesUnrecordedSilently(t *testing.T) {
 	limits := map[string]func(*testing.T) string{}
 	for _, n := range []int{1, 2, 5, 12, 20, 24, 28, 32, 64} {
 		limits[fmt.Sprint(n, " pids")] = func(t *testing.T) string { return enter(limitPIDs(t, n)) }
@@ -99,7 +99,7 @@ func TestRecorderSurvivesWhenPIDsRunOutLater(t *testing.T) {
 	}
 }
 
-func TestCrashOfTheRecorderIsOneLineAndRunsNothingTwice(t *testing.T) {
+func TestRecorderCrashPrintsOneLineAndDoesNotRerunCommand(t *testing.T) {
 	d := newWorkDir(t)
 	out, _ := d.limitedLogin(t, "true", "", "echo once >>runs; kill -ABRT $PPID; exec sleep 1").CombinedOutput()
 	if string(out) != "pim-ssh: session ended: pim-record was killed or has crashed; log in again\n" || d.get("runs") != "once\n" {
@@ -107,7 +107,7 @@ func TestCrashOfTheRecorderIsOneLineAndRunsNothingTwice(t *testing.T) {
 	}
 }
 
-func TestSudoWithFewPIDsContinuesOrIsRefused(t *testing.T) {
+func TestSudoThatRunsOutOfPIDsIsRefusedOnlyIfRecordingIsRequired(t *testing.T) {
 	for argument, want := range map[string]string{
 		"":         "ran\n",
 		"required": "pim-ssh: refused: the role requires session recording, and recording cannot start: pim-record did not start; " + outOfResources,

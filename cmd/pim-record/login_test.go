@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/recording/protocol"
 )
 
-func TestTerminalWorksAndShowsNoUnechoedPassword(t *testing.T) {
+func TestInteractiveSessionWorksAndOmitsPasswordFromRecording(t *testing.T) {
 	h := newHost(t, "")
 	h.put(t, ".bash_profile", "echo profile of $0\nPS1='ready> '\n")
 	s := h.openTerminal(t)
@@ -67,12 +67,12 @@ func TestHangUpReachesTheCommand(t *testing.T) {
 	}
 }
 
-func TestInputAheadOfATerminalArrivesWithItsEnd(t *testing.T) {
+func TestTypeAheadInputAndEOFReachCommandOnTerminal(t *testing.T) {
 	h := newHost(t, "")
 	wantOutput(t, h.sh(t, `printf 'one\ntwo\004\004' | ssh -tt h 'cat >$D/typed' >/dev/null 2>&1; cat typed`), "one\ntwo")
 }
 
-func TestTerminalPassesOnAllOutputAndLeavesNohupRunning(t *testing.T) {
+func TestRecordedTerminalDeliversAllOutputAndLeavesNohupJobsRunning(t *testing.T) {
 	h := newHost(t, "--required")
 	wantOutput(t, h.sh(t, `mkfifo go; ssh -tt h 'trap "" HUP; nohup cat $D/go >$D/after 2>&1 & stty -onlcr; seq 100000' 2>/dev/null |
 		cmp - <(seq 100000); echo alive >go`), "")
@@ -150,7 +150,7 @@ func TestPipesBehaveAsUnderPlainSSHD(t *testing.T) {
 	}
 }
 
-func TestHugeOutputHidesNothingAfterIt(t *testing.T) {
+func TestOutputAfterRateLimitedFloodIsStillRecorded(t *testing.T) {
 	h := newHost(t, "--required")
 	wantOutput(t, h.sh(t, `echo 'head -c 30M /dev/zero; echo afterwards' | ssh -T h | wc -c`), "31457291\n")
 	r := h.ended(t)
@@ -161,7 +161,7 @@ func TestHugeOutputHidesNothingAfterIt(t *testing.T) {
 	}
 }
 
-func TestWithoutAnAgentOnlyRequiredRefuses(t *testing.T) {
+func TestLoginWithoutAgentIsRefusedOnlyIfRecordingIsRequired(t *testing.T) {
 	h := newHost(t, "")
 	check(t, os.Remove(h.socket))
 	wantOutput(t, h.sh(t, `ssh h echo works`), "works\n")
@@ -173,7 +173,7 @@ func TestWithoutAnAgentOnlyRequiredRefuses(t *testing.T) {
 	})
 }
 
-func TestAgentsStopEndsOnlyARequiredSession(t *testing.T) {
+func TestRecordingFailureEndsSessionOnlyIfRecordingIsRequired(t *testing.T) {
 	h := newHost(t, "")
 	s := h.open(t)
 	check(t, s.Start("cat"))
@@ -196,7 +196,7 @@ func TestAgentsStopEndsOnlyARequiredSession(t *testing.T) {
 
 const oddName = `-it's "$(odd)"; *é`
 
-func TestTransfersAreNotedAndNotCopied(t *testing.T) {
+func TestFileTransfersAreLoggedWithoutTheirContent(t *testing.T) {
 	const content = "the file's content"
 	for name, c := range map[string]struct{ script, kind, note string }{
 		"scp by sftp": {`scp -q ./"$N" h:$D/far/; scp -q "h:$D/far/-it*" back/`, "sftp", "bytes read 18 written 0"},
@@ -225,7 +225,7 @@ func TestTransfersAreNotedAndNotCopied(t *testing.T) {
 	}
 }
 
-func TestTransferGetsTheUmaskOfBashrcWhichGetsNoInput(t *testing.T) {
+func TestSCPUsesBashrcUmaskButBashrcCannotReadItsInput(t *testing.T) {
 	h := newHost(t, "")
 	h.put(t, ".bashrc", "umask 077; cd; cat >stolen; echo from bashrc; sleep 600 >/dev/null 2>&1 & echo $! >job\n")
 	h.put(t, "file", "content")
@@ -233,7 +233,7 @@ func TestTransferGetsTheUmaskOfBashrcWhichGetsNoInput(t *testing.T) {
 	h.ended(t).want(t, recording.KindError, "from bashrc")
 }
 
-func TestTransferDoesNotGoPastARestrictingShell(t *testing.T) {
+func TestFileTransferDoesNotBypassRestrictedShell(t *testing.T) {
 	d := newWorkDir(t)
 	cmd := d.command(t, "sh", "-c", `../pim-record login --socket record.sock`)
 	cmd.Env = []string{"SHELL=/bin/echo", "SSH_ORIGINAL_COMMAND=scp -t ."}
@@ -259,7 +259,7 @@ func TestSFTPStillLogsToSyslog(t *testing.T) {
 	}
 }
 
-func TestDisguisedTransfersAreRecorded(t *testing.T) {
+func TestCommandsDisguisedAsFileTransfersAreFullyRecorded(t *testing.T) {
 	for name, c := range map[string]struct{ bashrc, command string }{
 		"a second command":          {"", `rsync --server --version >/dev/null 2>&1 </dev/null; bash`},
 		"a substitution":            {"", `scp -f $(bash >&2) </dev/null`},
@@ -279,7 +279,7 @@ func TestDisguisedTransfersAreRecorded(t *testing.T) {
 	}
 }
 
-func TestUsageIsAnError(t *testing.T) {
+func TestInvalidInvocationPrintsUsageError(t *testing.T) {
 	d := newWorkDir(t)
 	wantOutput(t, d.command(t, "sh", "-c", `../pim-record login now || echo $?; ../pim-record sudo || echo $?`),
 		"usage: pim-record login|sudo [--required] [--socket PATH]; sshd and sudo start it; see pim-record(8)\n2\n"+

@@ -89,7 +89,7 @@ func (s sudoer) onTerminal(t *testing.T, script string) (*os.File, *screen) {
 	return master, shown
 }
 
-func TestSudoRecordsTheTerminalAndNoUnechoedPassword(t *testing.T) {
+func TestSudoRecordingOmitsAPasswordTypedWithoutEcho(t *testing.T) {
 	s := newSudoer(t, "required", logSettings+", log_input, !log_stdin")
 	terminal, shown := s.onTerminal(t, `sudo bash -c 'read -sp password: p; echo length ${#p}
 		until [ "$(stty size)" = "40 120" ]; do sleep 0.01; done; echo resized; exit 3' || echo status $?`)
@@ -107,7 +107,7 @@ func TestSudoRecordsTheTerminalAndNoUnechoedPassword(t *testing.T) {
 	r.wantNowhere(t, "hunter2")
 }
 
-func TestSudoTakesKeysWhileItsOutputGoesToAFile(t *testing.T) {
+func TestSudoReadsKeyboardInputWhileOutputIsRedirected(t *testing.T) {
 	s := newSudoer(t, "required", logSettings)
 	terminal, shown := s.onTerminal(t, `sudo bash -c 'read -sp password: p; echo length ${#p}' >file; cat file`)
 	shown.expect(t, "password:")
@@ -123,7 +123,7 @@ func TestSudoSaysThatItsRecorderWasKilled(t *testing.T) {
 		"pim-ssh: pim-record was killed; output may be missing\n1\n")
 }
 
-func TestSudoStreamsBehaveAsWithoutRecording(t *testing.T) {
+func TestRecordingDoesNotChangeHowSudosStandardStreamsBehave(t *testing.T) {
 	for name, c := range map[string]struct{ script, want, input, output string }{
 		"a piped script":      {`echo 'echo $((6*7))' | sudo -i sh | tail -1`, "42\n", "echo $((6*7))\n", "42\n"},
 		"an exit code":        {`sudo sh -c 'exit 9' || echo $?`, "9\n", "", ""},
@@ -166,7 +166,7 @@ func TestSudoStreamsBehaveAsWithoutRecording(t *testing.T) {
 	}
 }
 
-func TestSudoLeavesASocketsUnreadInput(t *testing.T) {
+func TestSudoDoesNotConsumeUnreadInputFromSocket(t *testing.T) {
 	s := newSudoer(t, "required", logSettings)
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	check(t, err)
@@ -181,7 +181,7 @@ func TestSudoLeavesASocketsUnreadInput(t *testing.T) {
 	s.ended(t).want(t, recording.KindInput, "1\n")
 }
 
-func TestSudoNotesATransfer(t *testing.T) {
+func TestRsyncUnderSudoIsLoggedWithoutFileContent(t *testing.T) {
 	s := newSudoer(t, "required", logSettings)
 	s.put(t, "file", "the file's content")
 	wantOutput(t, s.sh(t, `rsync -e 'sh -c "shift; exec sudo $*" --' file h:copy; cat copy`), "the file's content")
@@ -192,14 +192,14 @@ func TestSudoNotesATransfer(t *testing.T) {
 	}
 }
 
-func TestSudoRecordsATerminalThatIsNotItsOwn(t *testing.T) {
+func TestSudoRecordsOutputToNonControllingTerminal(t *testing.T) {
 	s := newSudoer(t, "required", logSettings)
 	_, shown := s.onTerminal(t, `setsid -w sudo echo detached`)
 	shown.expect(t, "detached")
 	s.ended(t).want(t, recording.KindOutput, "detached")
 }
 
-func TestSudoWithoutItsLogShowsAGapOrRefuses(t *testing.T) {
+func TestSudoWithoutTerminalLoggingIsRefusedOrLeavesARecordingGap(t *testing.T) {
 	s := newSudoer(t, "", "!log_output")
 	_, shown := s.onTerminal(t, `sudo echo piped | cat`)
 	shown.expect(t, "piped")
@@ -214,7 +214,7 @@ func TestSudoWithoutItsLogShowsAGapOrRefuses(t *testing.T) {
 	})
 }
 
-func TestSudoGoesOnWithoutAnAgentUnlessRequired(t *testing.T) {
+func TestSudoContinuesWithoutAgentUnlessRecordingIsRequired(t *testing.T) {
 	s := newSudoer(t, "", logSettings)
 	check(t, os.Remove(s.socket))
 	wantOutput(t, s.sh(t, `echo works | sudo cat`), "works\n")
@@ -229,7 +229,7 @@ func TestSudoGoesOnWithoutAnAgentUnlessRequired(t *testing.T) {
 }
 
 // The recorder fails after it has removed the log's directory. sudo must not go on writing to the nameless files.
-func TestSudoKeepsNoLogInRunWhenItsRecorderFails(t *testing.T) {
+func TestSudoIOLogDoesNotFillRunDirectoryAfterRecorderFails(t *testing.T) {
 	s := newSudoer(t, "", logSettings)
 	s.put(t, "failing", "#!/bin/sh\nrm -r /run/pim-ssh/iolog/*\n")
 	s.put(t, "check", `head -c 200000 /dev/zero | tr '\0' x; echo; echo "used $(df --output=used /run | tail -1 | tr -d ' ') KiB"`)
@@ -242,14 +242,14 @@ func TestSudoKeepsNoLogInRunWhenItsRecorderFails(t *testing.T) {
 }
 
 // The kernel clears a file's setuid bit when it is written, unless the writer has root's capabilities.
-func TestSudoUsesItsCallersFilesWithoutRootsRights(t *testing.T) {
+func TestRecordedSudoWritesToItsCallersFilesWithoutRootPrivileges(t *testing.T) {
 	s := newSudoer(t, "required", logSettings)
 	wantOutput(t, s.sh(t, `touch file; chmod 4755 file; sudo -u daemon echo text >>file; stat -c %a file; cat file`), "755\ntext\n")
 	s.ended(t).want(t, recording.KindOutput, "text\n")
 }
 
 // The caller chooses sudo's output: here a socket whose reader asks the kernel who writes, as journald does.
-func TestThreatTheRecorderWritesNothingAsRoot(t *testing.T) {
+func TestThreat_TheRecorderWritesNothingAsRoot(t *testing.T) {
 	for name, c := range map[string]struct {
 		line     string
 		uid, gid uint32

@@ -29,7 +29,7 @@ func start(t *testing.T) link.Uplink {
 	return at
 }
 
-func TestMetricsAreTheAgentsAndEndWithIt(t *testing.T) {
+func TestMetricsEndpointReturns503IfTheAgentDoesNotAnswer(t *testing.T) {
 	address := fmt.Sprintf("127.%d.%d.98:9444", byte(os.Getpid()>>8), byte(os.Getpid()))
 	get := func(path string) string {
 		response, err := http.Get("http://" + address + path)
@@ -80,7 +80,7 @@ func TestMetricsAreTheAgentsAndEndWithIt(t *testing.T) {
 	await("/healthz", "connection refused")
 }
 
-func TestRootIsToldWhyMetricsAreNotServed(t *testing.T) {
+func TestServingMetricsFailsWithAClearErrorIfTLSIsMisconfigured(t *testing.T) {
 	for want, at := range map[string]link.Endpoint{
 		"requires TLS":                   {Listen: ":0"},
 		"metrics cert and key from host": {Listen: ":0", Cert: []byte("no PEM")},

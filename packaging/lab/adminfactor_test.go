@@ -19,7 +19,7 @@ import (
 
 // The role root needs three security keys. With both stewards' plain keys and a broker of their own, an attacker
 // preapproves alice, who then needs no security key. The host must refuse that revision by itself.
-func TestThreatStewardsPlainKeysOpenNoHost(t *testing.T) {
+func TestThreat_HostRejectsPolicySignedWithoutStewardsSecurityKeys(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	d := s.deployment

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestStartingAfresh follows start-afresh.md on a new deployment.
-func TestStartingAfresh(t *testing.T) {
+// TestGuideToStartingAfreshWorksAsWritten follows start-afresh.md on a new deployment.
+func TestGuideToStartingAfreshWorksAsWritten(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "2"))

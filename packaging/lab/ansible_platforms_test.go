@@ -28,7 +28,7 @@ exempt_keys: [{account: root, key: "$(cut -d' ' -f1,2 job.pub)", command: "echo 
 END`
 
 // One playbook takes a broker and a host with rpm and a host with dpkg to enforcing, from the packages of a release.
-func TestPlatformAnsible(t *testing.T) {
+func TestAnsiblePlaybookSetsUpBothRPMAndDebHosts(t *testing.T) {
 	parallel(t)
 	var files []string
 	for _, arch := range []string{"amd64", "arm64"} {

@@ -15,10 +15,10 @@ import (
 // emulator is the directory on each machine that holds qemu-user and the arm64 programs.
 const emulator = "/opt/arm64"
 
-// TestPlatformArm64 runs the programs of the arm64 packages under qemu-user, in place of a lab's own. The kernel is not
-// told about qemu, so each is started by a script. sshd, sudo and systemd stay native and cannot load the arm64 module:
-// pamcall does, through arm64's libpam.
-func TestPlatformArm64(t *testing.T) {
+// TestArm64PackagesWorkUnderQEMU runs the programs of the arm64 packages under qemu-user, in place of a lab's own. The
+// kernel is not told about qemu, so each is started by a script. sshd, sudo and systemd stay native and cannot load the
+// arm64 module: pamcall does, through arm64's libpam.
+func TestArm64PackagesWorkUnderQEMU(t *testing.T) {
 	parallel(t)
 	makeLocked(t, "portable", "ARCH=arm64")
 	files := emulatorFiles(t)

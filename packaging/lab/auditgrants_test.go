@@ -12,7 +12,7 @@ import (
 )
 
 // What a real sshd and sudo did under a grant stands in one line, for the host that the auditor asks about.
-func TestWhoWasRootAndWhatDidTheyDo(t *testing.T) {
+func TestAuditGrantsCommandShowsRealLoginsAndSudoRunsPerHost(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.awaitFirstScan(t, "db1")

@@ -19,7 +19,7 @@ import (
 type rhelHost struct{ *hostLab }
 
 // The steps share the host, and each leaves it released.
-func TestPlatformAuthselect(t *testing.T) {
+func TestEnforcementWorksOnAHostThatUsesAuthselect(t *testing.T) {
 	parallel(t)
 	s := rhelHost{newPool([]string{"db1"}, "--system", "db1=rhel-layout").bareHostLab(t, anyHosts(1))}
 	s.Renew(t, "db1", "--new")

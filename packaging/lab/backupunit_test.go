@@ -9,8 +9,9 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// TestBackupRunsByItsUnit sets up the backup job as its guide says, under admin MFA, admin roles and two stewards.
-func TestBackupRunsByItsUnit(t *testing.T) {
+// TestBackupSystemdUnitWorksAsDocumented sets up the backup job as its guide says, under admin MFA, admin roles and two
+// stewards.
+func TestBackupSystemdUnitWorksAsDocumented(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "1"))
@@ -82,7 +83,7 @@ func (r *guideReader) startProxy(t *testing.T) string {
 	return "http://pim:s3cret@" + address + ":3128"
 }
 
-func TestPurgingABrokerKeepsTheAuditLogAndNoSecret(t *testing.T) {
+func TestPurgingBrokerPackageKeepsAuditLogAndDeletesSecrets(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "1"))

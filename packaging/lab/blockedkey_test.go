@@ -25,7 +25,7 @@ var stolenKeyLogins = map[string]string{
 	"the second of two public keys": "-i first -i stolen mallory",
 }
 
-func TestBlockedKeyOpensNothing(t *testing.T) {
+func TestBlockedKeyCannotLogInToAnyAccount(t *testing.T) {
 	labtest.InstallTrees(t)
 	parallel(t)
 	s := &stolenKey{fullLab: fullLab{labtest.Up(t, "--trixie", "web1")}}

@@ -16,7 +16,7 @@ import (
 
 // A host whose policy has custodians enforces only once they can enter it. Enforce lists what it refuses from now on,
 // and how to get back in. Purging the package restores /etc and the accounts.
-func TestEnforceWaitsForBreakglass(t *testing.T) {
+func TestEnforcementIsRefusedUntilBreakGlassLoginWorks(t *testing.T) {
 	parallel(t)
 	s := newBareHostLab(t, anyHosts(1))
 	host := s.hosts[0]
@@ -73,7 +73,7 @@ func TestEnforceWaitsForBreakglass(t *testing.T) {
 }
 
 // Where systemd uses cgroup v1 for its units, a custodians' session ends on time too.
-func TestCustodiansWithHybridCgroups(t *testing.T) {
+func TestBreakGlassSessionEndsOnTimeWithHybridCgroups(t *testing.T) {
 	parallel(t)
 	s := newBareHostLab(t, onlyHybrid)
 	s.bootEnforcing(t, hybridHost)

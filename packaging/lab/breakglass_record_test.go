@@ -22,7 +22,7 @@ type shownBreakglassSession struct {
 
 // What custodians did while the agent was dead is in the record once it runs, with their keys and the hash of sudo's
 // recordings. A file that was removed is a gap in the record, and so is the whole directory.
-func TestEntriesReachTheRecord(t *testing.T) {
+func TestBreakGlassSessionsReachAuditLogOnceAgentRestarts(t *testing.T) {
 	parallel(t)
 	const host = "db1"
 	s := &hostLab{Lab: labtest.Up(t, "--hosts", "1")}

@@ -81,7 +81,7 @@ func (s *hostLab) breakglassReady(t testing.TB, host string, number int) {
 // Two custodians become root by plain ssh with brokers and agent killed, no name service, no default route, no D-Bus
 // and no logind, the clock a day ahead, nologin files, and an sshd that admits another group only. One custodian, or
 // wrong keys, do not. The session ends on time, whatever runs in it.
-func TestTwoOfThreeCustodiansEnter(t *testing.T) {
+func TestTwoOfThreeCustodiansGetRootWithBrokersAndAgentDown(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]

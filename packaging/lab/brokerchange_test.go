@@ -89,7 +89,7 @@ func (c *changingBrokers) makeLead(t *testing.T, broker string) {
 
 // b3 is replaced and leads; then the other two are replaced, so that no key of the first day is left. web1 and frank
 // hear of none of it until the end.
-func TestBrokersAreReplaced(t *testing.T) {
+func TestOfflineHostAndUserReconnectAfterAllBrokersAreReplaced(t *testing.T) {
 	parallel(t)
 	c := newChangingBrokers(t, "--brokers", "3", "--off", "web1")
 	c.replace(t, "b3")
@@ -126,7 +126,7 @@ func (c *changingBrokers) everybodyJoins(t *testing.T) {
 	}
 }
 
-func TestBrokerGetsNewKeys(t *testing.T) {
+func TestGrantsKeepWorkingAfterBrokerKeyRotation(t *testing.T) {
 	parallel(t)
 	c := newChangingBrokers(t, "--off", "web1")
 	grant := c.grant(t, "alice", "db-admin@db1", "30m", "bob")
@@ -194,7 +194,7 @@ func (c *changingBrokers) wantContradictionReported(t *testing.T, checkpoint []b
 
 // The same backup is restored twice, the second time onto a machine with new keys. web1 was enrolled after the backup,
 // and its token is over by then.
-func TestRestoreOntoANewBroker(t *testing.T) {
+func TestBackupCanBeRestoredOntoBrokerWithNewKeys(t *testing.T) {
 	parallel(t)
 	c := newChangingBrokers(t)
 	c.makeBackupKey(t)

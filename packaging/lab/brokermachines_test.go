@@ -11,9 +11,9 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestCustodiansRestartABrokerThatIsUnderGrants follows deploy/protect-admins.md. So the broker's machine enrols inside
-// an operator's window, and is entered after that window, while no broker runs.
-func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
+// TestBreakGlassCanRestartBrokerOnEnforcingMachine follows deploy/protect-admins.md. So the broker's machine enrols
+// inside an operator's window, and is entered after that window, while no broker runs.
+func TestBreakGlassCanRestartBrokerOnEnforcingMachine(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--brokers", "1", "--hosts", "1", "--unrecorded"))

@@ -22,7 +22,7 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-func TestLabLeavesNothing(t *testing.T) {
+func TestLabTeardownLeavesNothingBehind(t *testing.T) {
 	parallel(t)
 	up := []string{"up", "--bare", "--brokers", "0", "--hosts", "1"}
 	cases := map[string]func(t *testing.T, lab func(args ...string) *exec.Cmd){

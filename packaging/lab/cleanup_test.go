@@ -54,8 +54,8 @@ func processes(t *testing.T, name string) []string {
 	return found
 }
 
-// TestLabEndsWithItsTest runs itself again, and kills that process while it has a lab.
-func TestLabEndsWithItsTest(t *testing.T) {
+// TestLabIsTornDownWhenTestProcessIsKilled runs itself again, and kills that process while it has a lab.
+func TestLabIsTornDownWhenTestProcessIsKilled(t *testing.T) {
 	parallel(t)
 	const held = "LAB_TEST_HELD"
 	if os.Getenv(held) != "" {

@@ -12,11 +12,11 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// tunnelSection is the section of deploy/bastion.md that TestCloudAgentsAndTunnels follows.
+// tunnelSection is the section of deploy/bastion.md that TestCloudAgentsAreReportedAndSSHWorksThroughTunnels follows.
 const tunnelSection = "Tailscale, Session Manager and IAP"
 
 // The daemons and programs of other projects are stand-ins here: units that sleep, and the scripts in testdata/tunnels.
-func TestCloudAgentsAndTunnels(t *testing.T) {
+func TestCloudAgentsAreReportedAndSSHWorksThroughTunnels(t *testing.T) {
 	parallel(t)
 	r := newGuideReader(t, labtest.Up(t, "--hosts", "2"))
 	for _, name := range []string{"aws", "gcloud", "tailscale", "relay"} {

@@ -10,7 +10,7 @@ import (
 )
 
 // Each deploy builds an image with a new setuid program, and replaces the running container.
-func TestPlatformDeploysRaiseNoAlert(t *testing.T) {
+func TestDeployingContainersUnderAGrantRaisesNoAlert(t *testing.T) {
 	parallel(t)
 	s := newContainerHost(t)
 	const role = "{hosts: any, accounts: [root], eligible: [alice], approvals: {count: 1, from: [bob]}, longest: 1h"
@@ -36,7 +36,7 @@ func TestPlatformDeploysRaiseNoAlert(t *testing.T) {
 	}
 }
 
-func TestPlatformScanFindsSetuidFilesBesideContainers(t *testing.T) {
+func TestScanStillFindsSetuidFilesOnAHostThatRunsContainers(t *testing.T) {
 	parallel(t)
 	s := newContainerHost(t)
 	s.sh(t, "db1", fiftyContainers)

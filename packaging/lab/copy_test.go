@@ -11,7 +11,7 @@ import (
 )
 
 // web1 gets db1's machine-id and state, with a live grant in it.
-func TestACopyOfARunningHostIsRefused(t *testing.T) {
+func TestCloneOfRunningHostIsRefused(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.grant(t, "alice", "root@db1", "1h", "bob", "carol")

@@ -104,7 +104,7 @@ func (s escape) kind() string {
 // start and nothing may live. This runs on an ordinary machine, and with one escape of each kind on one with hybrid
 // cgroups whose logind was dead before anybody logged in. In `make soak` all escapes run there too, and there are
 // machines with only one of the two.
-func TestWindowEndsOnADeadSystem(t *testing.T) {
+func TestGrantEndsOnTimeWithAllDaemonsKilledAndNetworkCut(t *testing.T) {
 	parallel(t)
 	machines := []struct {
 		sentence           string

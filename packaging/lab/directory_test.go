@@ -19,8 +19,9 @@ import (
 // from the directory.
 type directoryLab struct{ fullLab }
 
-// TestDirectory follows people whom only the directory knows. Each chapter needs those before it.
-func TestDirectory(t *testing.T) {
+// TestSSOUsersNotListedInPolicyGetAccessThroughTheirGroups follows people whom only the directory knows. Each chapter
+// needs those before it.
+func TestSSOUsersNotListedInPolicyGetAccessThroughTheirGroups(t *testing.T) {
 	labtest.InstallTrees(t, "directory")
 	parallelFirst(t)
 	s := directoryLab{fullLab{labtest.Up(t, "--directory", "--system", "web1=bookworm")}}

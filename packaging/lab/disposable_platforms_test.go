@@ -4,7 +4,7 @@ package lab
 
 import "testing"
 
-func TestMachineTargetOnOtherSystems(t *testing.T) {
+func TestMachineTestScriptPassesOnDebian13SudoRSAndRHELLikeSystems(t *testing.T) {
 	t.Parallel()
 	for _, system := range []string{"trixie", "sudo-rs"} {
 		t.Run(system, func(t *testing.T) {

@@ -81,7 +81,7 @@ func (d disposable) wantPass(t *testing.T, account string) {
 	})
 }
 
-func TestMachineTargetOnDebian12(t *testing.T) {
+func TestMachineTestScriptPassesOnDebian12(t *testing.T) {
 	parallel(t)
 	packages(t)
 	d := newDisposable(t, "bookworm", "build/*.deb")
@@ -106,7 +106,7 @@ systemctl disable --now ssh.service
 systemctl enable --now ssh.socket
 `
 
-func TestMachineTargetOnAMachineLikeGitHubsRunners(t *testing.T) {
+func TestMachineTestScriptPassesOnASimulatedGitHubRunner(t *testing.T) {
 	parallel(t)
 	packages(t)
 	d := newDisposable(t, "bookworm", "build/*.deb")
@@ -115,7 +115,7 @@ func TestMachineTargetOnAMachineLikeGitHubsRunners(t *testing.T) {
 	d.wantPass(t, "alice")
 }
 
-func TestMachineTargetRefuses(t *testing.T) {
+func TestMachineTestScriptRefusesAMachineThatMayNotBeDisposable(t *testing.T) {
 	parallel(t)
 	packages(t)
 	d := newDisposable(t, "bookworm", "build/*.deb")
@@ -142,7 +142,7 @@ func TestMachineTargetRefuses(t *testing.T) {
 	}
 }
 
-func TestMachineTargetCleansUpAfterCtrlC(t *testing.T) {
+func TestMachineTestScriptCleansUpAfterCtrlC(t *testing.T) {
 	parallel(t)
 	packages(t)
 	d := newDisposable(t, "bookworm", "build/*.deb")
@@ -159,7 +159,7 @@ func TestMachineTargetCleansUpAfterCtrlC(t *testing.T) {
 	}
 }
 
-func TestMachineTargetFailsWhenThePAMModuleIsBroken(t *testing.T) {
+func TestMachineTestScriptFailsIfThePAMModuleIsBroken(t *testing.T) {
 	parallel(t)
 	deb := packages(t)["pim-ssh-host"]
 	d := newDisposable(t, "bookworm", "build/*.deb")

@@ -24,7 +24,7 @@ type grantsThatWork struct{ Login, Sudo, Closed bool }
 // is withheld which would give more than they say, and everything of roles with `on_finding: withhold`, whose runs end.
 // When the finding is gone, the same grants work again. There is a row for each kind: a file of sshd, of sudo and of
 // PAM, a process without any watched file, and a sudo older than the minimum.
-func TestThreatHostDrift(t *testing.T) {
+func TestThreat_UnsafeChangeToHostConfigBlocksOnlyTheAccessThatItWouldWiden(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
@@ -162,7 +162,7 @@ func (s *hostLab) oldSudo(t *testing.T, host string, h bypass) {
 // Changed files of ours are restored and logged, and nothing ends because of it: a new version of the program may write
 // other files than the last. An enforce that hangs is ended by systemd, delays no grant, and the agent starts another,
 // also when somebody stopped it.
-func TestEnforcedFilesAreRepaired(t *testing.T) {
+func TestAgentRestoresModifiedEnforcementFiles(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]

@@ -21,7 +21,7 @@ const (
 )
 
 // A deployment with the default keys meets a host and a workstation without Ed25519, and follows fips.md.
-func TestPlatformWithoutEd25519(t *testing.T) {
+func TestHostWithoutEd25519SupportWorksWithECDSAKeys(t *testing.T) {
 	parallel(t)
 	s := platformLab{fullLab: fullLab{labtest.Up(t, "--hosts", "1")}}
 	doctorSays := func(words string) {

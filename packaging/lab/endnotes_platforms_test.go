@@ -14,7 +14,7 @@ import (
 const migrate = "{ podman system migrate || podman system migrate; } && "
 
 // This test follows the notes on a grant's end with the real Docker and podman.
-func TestPlatformEndWithContainers(t *testing.T) {
+func TestReportAtEndOfGrantNamesAffectedDockerAndPodmanContainers(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--system", "db1=in-use-containers")}
 	s.addEndRoles(t)

@@ -57,8 +57,9 @@ func wantNoNotes(t *testing.T, said, host string) {
 	}
 }
 
-// The container clients here are copies of sleep. TestPlatformEndWithContainers has the real ones.
-func TestTheEndSaysWhatContinuesAndWhatItBroke(t *testing.T) {
+// The container clients here are copies of sleep. TestReportAtEndOfGrantNamesAffectedDockerAndPodmanContainers has the
+// real ones.
+func TestReportAtEndOfGrantSaysWhatKeepsRunningAndWhatWasKilled(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.addEndRoles(t)

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestEnforceAndObserve runs both on a host that has just been enrolled.
-func TestEnforceAndObserve(t *testing.T) {
+// TestSwitchingToObserveModeUndoesEnforce runs both on a host that has just been enrolled.
+func TestSwitchingToObserveModeUndoesEnforce(t *testing.T) {
 	parallel(t)
 	s := newBareHostLab(t, anyHosts(1))
 	host := s.hosts[0]

@@ -5,7 +5,7 @@ package lab
 import "testing"
 
 // Without at.deny only root may use at. enforce keeps it so, and removes the file if version 0.1.0 created it.
-func TestEnforceOpensAtToNobody(t *testing.T) {
+func TestEnforcementDoesNotOpenAtJobsToEveryoneByCreatingAtDenyFile(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]

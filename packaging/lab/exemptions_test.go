@@ -22,7 +22,7 @@ cp /home/alice/ca.pub /etc/ssh/ca.pub
 printf 'TrustedUserCAKeys /etc/ssh/ca.pub\nAuthorizedKeysCommand /usr/bin/true %%u\nAuthorizedKeysCommandUser nobody\n' >/etc/ssh/sshd_config.d/50.conf`
 
 // On a host with sudo-rs, today's rules are read without cvtsudoers, and none counts while it skips a line.
-func TestPlatformInventoryWithSudoRS(t *testing.T) {
+func TestSudoRSRulesAreListedAsStandingPrivileges(t *testing.T) {
 	parallel(t)
 	s := newPool([]string{"db1"}, "--system", "db1=sudo-rs").bareHostLab(t, anyHosts(1))
 	s.Renew(t, "db1", "--new")
@@ -39,7 +39,7 @@ func TestPlatformInventoryWithSudoRS(t *testing.T) {
 
 // A service's wildcard rule and a key with a forced command go on under enforce, give no more than host.yaml says, and
 // end when it no longer has them.
-func TestPlatformExemptions(t *testing.T) {
+func TestExemptSudoRulesAndKeysAllowOnlyWhatHostYAMLSays(t *testing.T) {
 	parallel(t)
 	s := newPool([]string{"db1"}).bareHostLab(t, anyHosts(1))
 	s.Renew(t, "db1", "--new")

@@ -26,7 +26,7 @@ const (
 
 // With all our processes dead, a window ends on time although the machine cannot start a process, or its holder takes
 // all pids, all memory or all of /run. What needs a process is done as soon as one can start.
-func TestWindowEndsOnAnExhaustedMachine(t *testing.T) {
+func TestGrantEndsOnTimeOnHostOutOfPIDsMemoryOrSpace(t *testing.T) {
 	parallel(t)
 	for _, c := range []struct{ name, limit, holder string }{
 		{"no free pids", "pids:0", "sleep 600"},
@@ -93,7 +93,7 @@ func countInUnit(stem broker.Stem) (n int) {
 
 // Grants open, start sessions and end while /run has no space and no inodes, and D-Bus and logind are stopped. So does
 // a grant whose unit somebody stopped, although its timers still refer to that unit.
-func TestGrantOpensWithoutSpaceInRunOrDBus(t *testing.T) {
+func TestGrantWorksWithRunDirectoryFullAndDBusStopped(t *testing.T) {
 	parallel(t)
 	s := newGroupHostLab(t, 1)
 	host := s.hosts[0]

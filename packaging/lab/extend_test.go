@@ -15,7 +15,7 @@ import (
 
 // An ssh shell and a sudo run go on past the end of their grant when it was extended, and end with the extension: by
 // the agent, with the agent dead, and when it is revoked.
-func TestExtension(t *testing.T) {
+func TestExtensionKeepsSessionsAliveUntilItEnds(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 2)
 	for i, row := range []struct {

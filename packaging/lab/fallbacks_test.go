@@ -15,8 +15,9 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// What the oldest and the newest system lack or spell otherwise. TestPlatforms tells the story on both.
-func TestPlatformFallbacksAndRefusals(t *testing.T) {
+// What the oldest and the newest system lack or spell otherwise.
+// TestEverySupportedPlatformEnforcesGrantsAndRejectsForgedAccess tells the story on both.
+func TestHostCopesWithFeaturesThatTheOldestAndNewestDebianLack(t *testing.T) {
 	parallel(t)
 	hosts := newPool([]string{"db1", "web1"}, "--system", "db1=bullseye", "--system", "web1=forky")
 	hosts.up(t)

@@ -13,7 +13,7 @@ import (
 )
 
 // The commands of packaging/ansible/README.md take two hosts from standing root to grants, and their jobs go on.
-func TestAFleetByAnsibleAndADraft(t *testing.T) {
+func TestAnsibleAndPolicyDraftMoveHostsFromStandingRootToGrants(t *testing.T) {
 	labtest.InstallTrees(t)
 	parallelFirst(t)
 	s := fullLab{labtest.Up(t, "--bare", "--trixie", "b1", "--trixie", "db1", "--trixie", "web1", "--off", "desk")}

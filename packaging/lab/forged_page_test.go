@@ -29,9 +29,10 @@ const (
 	pageOrigin = "https://" + pageHost
 )
 
-// TestThreatACompromisedPageWithRealTaps gives an attacker the page, its subdomains and the brokers' keys. People tap
-// whatever it asks, in Chromium. The host takes no more from those taps than the role says.
-func TestThreatACompromisedPageWithRealTaps(t *testing.T) {
+// TestThreat_CompromisedMobileServerGetsNoMoreAccessThanTheRoleAllows gives an attacker the page, its subdomains and
+// the brokers' keys. People tap whatever it asks, in Chromium. The host takes no more from those taps than the role
+// says.
+func TestThreat_CompromisedMobileServerGetsNoMoreAccessThanTheRoleAllows(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	g := (&attack{hostLab: s}).open(t, s.hosts[0])

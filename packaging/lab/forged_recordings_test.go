@@ -44,9 +44,9 @@ type stolenBroker struct {
 	front        *forger.Front
 }
 
-// TestForgedRecordings has the forger read what a real host recorded, and change it in each way that a broker can.
-// frank's pim-ssh talks to the forger, who has the broker's keys.
-func TestForgedRecordings(t *testing.T) {
+// TestRecordingsTamperedByBrokerFailVerification has the forger read what a real host recorded, and change it in each
+// way that a broker can. frank's pim-ssh talks to the forger, who has the broker's keys.
+func TestRecordingsTamperedByBrokerFailVerification(t *testing.T) {
 	parallel(t)
 	s := &stolenBroker{fullLab: fullLab{labtest.Up(t, "--hosts", "1")}}
 	s.grant = s.grantRecorded(t, "db1", "10m")

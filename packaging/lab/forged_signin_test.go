@@ -29,9 +29,10 @@ type ssoAttack struct {
 	keys            *hosttest.KeyServer
 }
 
-// TestForgedSignIn has the attacker of TestForgedAccess try to enter as zoe from the directory, or as the machine job.
-// The role trusts the provider, so that nothing but the token stands in the way.
-func TestForgedSignIn(t *testing.T) {
+// TestHostRejectsSSOLoginForgedByBroker has the attacker of TestHostRejectsAccessForgedWithStolenBrokerKeys try to
+// enter as zoe from the directory, or as the machine job. The role trusts the provider, so that nothing but the token
+// stands in the way.
+func TestHostRejectsSSOLoginForgedByBroker(t *testing.T) {
 	parallel(t)
 	a := ssoAttack{corp: brokertest.NewProvider(t, "corp"), imitation: brokertest.NewProvider(t, "corp")}
 	a.keys = hosttest.NewKeyServer(t, a.corp)

@@ -14,13 +14,13 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestForgedAccess has an attacker with the broker's identity key, its CA key and every statement ever made try to get
-// into real hosts, by files and by the broker's stream. Every host must refuse, log why, and still serve what people
-// really signed.
+// TestHostRejectsAccessForgedWithStolenBrokerKeys has an attacker with the broker's identity key, its CA key and every
+// statement ever made try to get into real hosts, by files and by the broker's stream. Every host must refuse, log why,
+// and still serve what people really signed.
 //
 // The first host gets statements through its spool only and uses no broker. The second is connected to a broker that
 // the attacker runs. The third enrols late and does not know what was ended before.
-func TestForgedAccess(t *testing.T) {
+func TestHostRejectsAccessForgedWithStolenBrokerKeys(t *testing.T) {
 	parallelFirst(t)
 	s := newHostLab(t, 2)
 	fresh := newBareHostLab(t, anyHosts(1)).hosts[0]

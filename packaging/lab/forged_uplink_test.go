@@ -26,7 +26,7 @@ import (
 
 // An attacker runs the uplink of an enforcing host. Nothing opens that people did not sign, root signs nothing for it but
 // handshakes, and a window ends on time whatever it sends.
-func TestAHostileUplink(t *testing.T) {
+func TestCompromisedNetworkProcessOfTheAgentCannotGrantOrProlongAccess(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	uplink := startHostileUplink(t, s)

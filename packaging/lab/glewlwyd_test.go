@@ -10,9 +10,10 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// TestGlewlwyd runs the SSO story against a second real identity provider. The user is slow, and her browser is on
-// another computer, so she pastes its last URL. She works in mallory's account on desk, whom the policy no longer lists.
-func TestGlewlwyd(t *testing.T) {
+// TestSSOWorksWithGlewlwydIdentityProvider runs the SSO story against a second real identity provider. The user is
+// slow, and her browser is on another computer, so she pastes its last URL. She works in mallory's account on desk,
+// whom the policy no longer lists.
+func TestSSOWorksWithGlewlwydIdentityProvider(t *testing.T) {
 	parallel(t)
 	const account, zoe = "mallory", "zo%c3%ab%20van%20dijk@corp"
 	s := directoryLab{fullLab{labtest.Up(t, "--hosts", "1")}}

@@ -103,7 +103,7 @@ var groupEscapes = []groupEscape{
 
 // Without a grant alice is not in the group; with one, sessions that begin then have it. At the end, with all our
 // programs dead and the network cut, the membership is gone and no process with the group lives.
-func TestUnixGroupEndsWithItsWindow(t *testing.T) {
+func TestUnixGroupMembershipEndsWithGrant(t *testing.T) {
 	parallel(t)
 	s := newGroupHostLab(t, 1)
 	host := s.hosts[0]
@@ -208,7 +208,7 @@ func (s *hostLab) openGroupEscapes(t *testing.T, host string, before *labtest.Se
 }
 
 // The membership lasts until the last of two grants ends, and each session ends with the first of its own grants.
-func TestUnixGroupByTwoGrants(t *testing.T) {
+func TestUnixGroupMembershipLastsUntilLastOfTwoGrantsEnds(t *testing.T) {
 	parallel(t)
 	s := newGroupHostLab(t, 2)
 	for i, row := range []struct {

@@ -12,8 +12,9 @@ import (
 	"testing"
 )
 
-// guides are the pages in packaging/doc whose commands TestQuickstart, TestGuides and TestRunbooks type. The pages
-// show commands in this form:
+// guides are the pages in packaging/doc whose commands TestQuickstartWorksAsWritten,
+// TestDeployUseAndAuditGuidesWorkAsWritten and TestOperatorRunbooksWorkAsWritten type. The pages show commands in this
+// form:
 //
 //	```sh
 //	# as dave
@@ -200,7 +201,7 @@ func promptOf(comment string) string {
 	}
 }
 
-func TestGuidesMayNotHaveCodeThatIsNotRun(t *testing.T) {
+func TestGuideParserRejectsCodeBlocksItCannotRun(t *testing.T) {
 	parallel(t)
 	const command = "```sh\n# as dave\npim-ssh status\n```\n\n"
 	for name, page := range map[string]string{
@@ -219,7 +220,7 @@ func TestGuidesMayNotHaveCodeThatIsNotRun(t *testing.T) {
 	}
 }
 
-func TestGuidesShowWhichCommandsFail(t *testing.T) {
+func TestGuideParserRecognisesCommandsExpectedToFail(t *testing.T) {
 	parallel(t)
 	for rest, fails := range map[string]bool{
 		"\n```\n\n```text\nactive":                      false,
@@ -237,7 +238,7 @@ func TestGuidesShowWhichCommandsFail(t *testing.T) {
 }
 
 // A sentence may name a command only if some guide has it typed.
-func TestGuidesNameOnlyCommandsThatAreRun(t *testing.T) {
+func TestEveryCommandMentionedInGuidesIsRunInSomeGuide(t *testing.T) {
 	parallel(t)
 	var typed []string
 	for _, name := range guides {

@@ -18,9 +18,9 @@ const production = "deploy/production.md"
 // guideMachines are the machines of deploy/production.md.
 var guideMachines = []string{"b1", "b2", "b3", "db1", "desk"}
 
-// TestGuides follows the guides for deploying, using and auditing word for word, starting from bare machines.
-// TestRunbooks follows those for operators.
-func TestGuides(t *testing.T) {
+// TestDeployUseAndAuditGuidesWorkAsWritten follows the guides for deploying, using and auditing word for word, starting
+// from bare machines. TestOperatorRunbooksWorkAsWritten follows those for operators.
+func TestDeployUseAndAuditGuidesWorkAsWritten(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "3", "--hosts", "2"))
@@ -218,7 +218,7 @@ func (r *guideReader) followBastion(t *testing.T, debs map[string]string) {
 			r.As(t, "mallory", "install", "-D", "-m", "600", "-t", "bg", "c1", "c2").Want(t, 0)
 			follow()
 		},
-		tunnelSection: func(*testing.T, func()) {}, // TestCloudAgentsAndTunnels follows it, once for each tunnel
+		tunnelSection: func(*testing.T, func()) {}, // TestCloudAgentsAreReportedAndSSHWorksThroughTunnels follows it, once for each tunnel
 		"Reach the brokers": func(t *testing.T, follow func()) {
 			for _, broker := range []string{"b1", "b2", "b3"} {
 				r.CutTo(t, "desk", broker)
@@ -247,8 +247,8 @@ func (r *guideReader) editPolicyOf(t *testing.T, page string) {
 	r.edit = func(string) string { return r.pastePrinted(policy) }
 }
 
-// TestManualSetup sets up a deployment as earlier releases did.
-func TestManualSetup(t *testing.T) {
+// TestManualSetupGuideWorksAsWritten sets up a deployment as earlier releases did.
+func TestManualSetupGuideWorksAsWritten(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "3", "--hosts", "1"))

@@ -9,14 +9,14 @@ import (
 	"testing"
 )
 
-// TestQuickstart follows quickstart.md word for word, starting from bare machines.
-func TestQuickstart(t *testing.T) {
+// TestQuickstartWorksAsWritten follows quickstart.md word for word, starting from bare machines.
+func TestQuickstartWorksAsWritten(t *testing.T) {
 	t.Parallel()
 	followQuickstart(t, "bookworm")
 }
 
-// The README has the commands of the quickstart, which TestQuickstart runs.
-func TestTheReadmeBeginsWithTheQuickstart(t *testing.T) {
+// The README has the commands of the quickstart, which TestQuickstartWorksAsWritten runs.
+func TestReadmeCommandsMatchQuickstart(t *testing.T) {
 	parallel(t)
 	var typed []string
 	for _, s := range readGuide(t, "quickstart.md").sections[2:] { // after the installation

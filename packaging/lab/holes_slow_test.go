@@ -74,7 +74,7 @@ func rounds(bypasses map[string]bypass) [][]bypass {
 
 // Doctor has no finding on a clean Debian 12 host that enforces, finds every planted hole by its id, and has no finding
 // again when all are removed.
-func TestThreatDoctorFindsEveryHole(t *testing.T) {
+func TestThreat_DoctorDetectsEveryKnownBypass(t *testing.T) {
 	parallel(t)
 	const host = "db1"
 	s := &hostLab{Lab: labtest.Up(t, "--hosts", "1")}

@@ -13,7 +13,7 @@ import (
 
 // The next agent sets a removed timer again. A unit whose first timer is gone, and whose agent is dead, still ends by
 // the second. An agent that was down at the end first ends what is overdue, and then answers.
-func TestRemovedTimerIsReplaced(t *testing.T) {
+func TestRestartedAgentRecreatesDeletedGrantExpiryTimer(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]

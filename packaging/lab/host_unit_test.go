@@ -21,7 +21,7 @@ func (s *hostLab) show(t testing.TB, host, unit string, properties ...string) st
 // systemd must show a grant's unit and its timer with the right settings, also after daemon-reload, daemon-reexec and a
 // restart of the agent. After a reboot nothing runs any more and the window goes on, but not while a drop-in weakens
 // the unit: the agent reads both back before anything may start.
-func TestUnitAndTimers(t *testing.T) {
+func TestGrantUnitAndTimersSurviveSystemdReloadAndAgentRestart(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]

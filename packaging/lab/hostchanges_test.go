@@ -17,7 +17,7 @@ import (
 )
 
 // Root changes systemd and sshd without telling the agent. The steps share one host of the pool.
-func TestChangesBehindTheAgentsBack(t *testing.T) {
+func TestGrantsStayEnforcedWhenRootChangesSystemdOrSSHDByHand(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	for _, step := range []struct {

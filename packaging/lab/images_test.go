@@ -154,7 +154,7 @@ func (s *imageHost) purge(t *testing.T) {
 	s.AwaitSSHD(t, "db1")
 }
 
-func TestPlatformHardenedByCIS(t *testing.T) {
+func TestEnforcementWorksOnACISHardenedImage(t *testing.T) {
 	parallel(t)
 	s := bootImage(t, "trixie", "cis.sh")
 	s.check(t, 0, `"policy":0`, "/etc/pam.d/common-account", "a sudo rule for mallory",
@@ -201,7 +201,7 @@ func TestPlatformHardenedByCIS(t *testing.T) {
 	s.run(t, "faillock --user mallory | grep -q ' V$'")
 }
 
-func TestPlatformEC2(t *testing.T) {
+func TestEnforcementWorksOnAnImageWithEC2InstanceConnect(t *testing.T) {
 	parallel(t)
 	s := bootImage(t, "bookworm", "ec2.sh")
 	connect := func(line string) labtest.Result { return s.As(t, "alice", sshLine("admin@db1", line)...) }

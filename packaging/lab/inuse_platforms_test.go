@@ -20,7 +20,7 @@ type twins struct {
 
 const dhcpLease = 30 * time.Second
 
-func TestPlatformHostInUse(t *testing.T) {
+func TestAdminTasksWorkUnderAGrantAsTheyDoWithoutPimSSH(t *testing.T) {
 	t.Parallel()
 	for system, records := range map[string][]string{
 		"in-use": {"false", "required"}, "in-use-sudo-rs": {"false"}, "in-use-containers": {"required"},
@@ -179,7 +179,7 @@ func (s twins) compare(t *testing.T, all ...task) {
 const daemonsEnd = "A daemon"
 
 // The manual's table has each difference that the tasks show, and no row that nothing shows.
-func TestPlatformManualListsTheDifferences(t *testing.T) {
+func TestManualListsEverythingThatWorksDifferentlyUnderAGrant(t *testing.T) {
 	_, section, _ := strings.Cut(string(read(t, "../doc/deploy/rollout.md")), "## What works differently\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	_, table, _ := strings.Cut(section, "|---|---|---|\n")

@@ -35,8 +35,9 @@ func (s fullLab) pasteObserved(t *testing.T, host string) {
 	s.Put(t, host, "/etc/pim-ssh/host.yaml", 0o644, []byte(lines+"\n"))
 }
 
-// These are the cases of TestPlatformHostInUse that need no further software, and those that need other roles.
-func TestHostInUse(t *testing.T) {
+// These are the cases of TestAdminTasksWorkUnderAGrantAsTheyDoWithoutPimSSH that need no further software, and those
+// that need other roles.
+func TestBasicAdminTasksWorkUnderGrantAsOnStockHost(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	const role = "eligible: [engineers], approvals: none, plain_key: true, longest: 1h}\n"

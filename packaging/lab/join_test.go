@@ -21,8 +21,8 @@ roles:
   root: {hosts: any, accounts: [root], eligible: [dave], approvals: none, plain_key: true, longest: 1h}
 %s`
 
-// TestHostsJoinWithLines runs pim-hostd join on machines that have only the package.
-func TestHostsJoinWithLines(t *testing.T) {
+// TestFreshHostsEnrolWithJoinCodes runs pim-hostd join on machines that have only the package.
+func TestFreshHostsEnrolWithJoinCodes(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	s := &newDeployment{fullLab: fullLab{labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "3")}}

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-func TestLabVerbs(t *testing.T) {
+func TestLabToolCommandsRunProgramsAndCopyFilesOnMachines(t *testing.T) {
 	parallel(t)
 	l := labtest.Up(t, "--bare", "--hosts", "3", "--hybrid", "h3")
 

@@ -12,7 +12,7 @@ import (
 )
 
 // A change of labels ends only the sessions that the new labels do not allow, and the host stays enrolled and enforcing.
-func TestHostLabel(t *testing.T) {
+func TestRelabellingHostEndsOnlySessionsNoLongerAllowed(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.grant(t, "alice", "root@db1", "20m", "bob", "carol")

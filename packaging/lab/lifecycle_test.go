@@ -11,10 +11,11 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestHostLifecycle, after its enrolment: it tells how it is. Root changes its ssh host key as everywhere, and plain
-// ssh goes on without a question. An operator removes it while root sessions are open: they end, and nothing starts
-// there any more. It is enrolled anew under its old name by the very lines that its doctor says, and works.
-func TestHostLifecycle(t *testing.T) {
+// TestHostCanBeRekeyedRemovedAndEnrolledAgain, after its enrolment: it tells how it is. Root changes its ssh host key
+// as everywhere, and plain ssh goes on without a question. An operator removes it while root sessions are open: they
+// end, and nothing starts there any more. It is enrolled anew under its old name by the very lines that its doctor
+// says, and works.
+func TestHostCanBeRekeyedRemovedAndEnrolledAgain(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.revise(t, "\nroles:\n", staleRoles)

@@ -17,11 +17,11 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestBrokersUnderLoad kills brokers, freezes them and cuts their network in every way while people file statements. No
-// answered statement may be lost or recorded twice, no command may fail because of a kill, and all brokers must have
-// the same state. A broker that reaches no majority must answer nothing while the others go on. BenchmarkNextLeader
-// measures how soon the next write is answered.
-func TestBrokersUnderLoad(t *testing.T) {
+// TestBrokersLoseNoAcknowledgedWriteUnderKillsAndPartitions kills brokers, freezes them and cuts their network in every
+// way while people file statements. No answered statement may be lost or recorded twice, no command may fail because of
+// a kill, and all brokers must have the same state. A broker that reaches no majority must answer nothing while the
+// others go on. BenchmarkNextLeader measures how soon the next write is answered.
+func TestBrokersLoseNoAcknowledgedWriteUnderKillsAndPartitions(t *testing.T) {
 	parallel(t)
 	// Hosts are not needed here.
 	s := fullLab{labtest.Up(t, "--brokers", "3", "--off", "db1", "--off", "web1")}

@@ -9,7 +9,7 @@ import (
 )
 
 // Before enrolment, check assumes a policy with custodians.
-func TestAHostThatWouldLockEveryoneOutIsLeftAlone(t *testing.T) {
+func TestEnforceRefusesIfItWouldLockEveryoneOut(t *testing.T) {
 	parallel(t)
 	s := newBareHostLab(t, anyHosts(1))
 	host := s.hosts[0]

@@ -19,8 +19,9 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// TestPlatformRelease follows releases.md. It builds in copies of the source, since other tests use build/.
-func TestPlatformRelease(t *testing.T) {
+// TestFollowingTheReleaseGuideProducesAReproducibleBuild follows releases.md. It builds in copies of the source, since
+// other tests use build/.
+func TestFollowingTheReleaseGuideProducesAReproducibleBuild(t *testing.T) {
 	parallel(t)
 	makeLocked(t, "portable", "ARCH=amd64")
 	makeLocked(t, "portable", "ARCH=arm64")

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-func TestManySudoRuns(t *testing.T) {
+func TestManySudoRunsAreEachAuditedAndDoNotDelayGrantEnd(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--hosts", "1")}
 	t.Run("an end overtakes them", s.endAheadOfRuns)

@@ -156,7 +156,7 @@ var mistakes = []mistake{
 
 // A mistake on an enforcing host ends nothing and prevents no grant from starting. Where it matters, doctor names the
 // file and the reason.
-func TestMistakesLockNobodyOut(t *testing.T) {
+func TestAdminMistakesOnEnforcingHostLockNobodyOut(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]

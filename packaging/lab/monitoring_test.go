@@ -31,7 +31,7 @@ type monitored struct {
 	client *http.Client
 }
 
-func TestPrometheusAndTheJournal(t *testing.T) {
+func TestGrantActivityAppearsInPrometheusMetricsAndJournal(t *testing.T) {
 	parallel(t)
 	s := &monitored{fullLab: fullLab{labtest.Up(t, "--brokers", "3")}, dir: t.TempDir()}
 	s.serveMetrics(t)

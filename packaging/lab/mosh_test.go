@@ -10,7 +10,7 @@ import (
 )
 
 // mosh starts its server over ssh, and that recorded command exits at once. The shell runs in the server, unrecorded.
-func TestMoshIsAGapOrIsEnded(t *testing.T) {
+func TestMoshSessionIsEitherKilledOrReportedAsUnrecorded(t *testing.T) {
 	labtest.InstallTrees(t)
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--trixie", "desk", "--trixie", "db1")}

@@ -37,7 +37,7 @@ func newCommandLab(t testing.TB) commandLab {
 	return s
 }
 
-func TestOneCommand(t *testing.T) {
+func TestOneCommandGrantRunsApprovedCommandAndNothingElse(t *testing.T) {
 	parallel(t)
 	s := newCommandLab(t)
 	t.Run("output and exit codes", s.exitCodes)

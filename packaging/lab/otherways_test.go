@@ -58,9 +58,9 @@ func onlyWith(option string) string {
 		option
 }
 
-// TestOtherWaysToPrivilege plants each way on a host that observes, where it works, and on one that enforces, where it
-// does not. All of them together do not work there either, nor after another enforce.
-func TestOtherWaysToPrivilege(t *testing.T) {
+// TestEnforceBlocksPrivilegeBypassesThatWorkInObserveMode plants each way on a host that observes, where it works, and
+// on one that enforces, where it does not. All of them together do not work there either, nor after another enforce.
+func TestEnforceBlocksPrivilegeBypassesThatWorkInObserveMode(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 2)
 	observing := s.hosts[0]

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-func TestPlatformOwnAccountsOnRHELLayout(t *testing.T) {
+func TestGrantAllowsLoginToUsersOwnAccountOnARHELLikeHost(t *testing.T) {
 	parallel(t)
 	ownLab{fullLab{labtest.Up(t, "--hosts", "1", "--system", "db1=rhel-layout")}}.story(t)
 }

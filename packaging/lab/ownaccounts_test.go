@@ -23,7 +23,7 @@ const (
 	oldKey = "/tmp/old-key"
 )
 
-func TestOwnAccounts(t *testing.T) {
+func TestGrantAllowsLoginToUsersOwnAccountAndCreatesItIfMissing(t *testing.T) {
 	parallel(t)
 	ownLab{fullLab{labtest.Up(t, "--hosts", "1")}}.story(t)
 }

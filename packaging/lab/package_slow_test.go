@@ -80,8 +80,9 @@ var others = map[string][]string{
 		"/usr/share/doc/pim-ssh-host/examples/host.yaml"},
 }
 
-// TestPackages checks each package against Debian's rules and against what we promise about installing it.
-func TestPackages(t *testing.T) {
+// TestPackagesMeetDebianPolicyAndInstallAsDocumented checks each package against Debian's rules and against what we
+// promise about installing it.
+func TestPackagesMeetDebianPolicyAndInstallAsDocumented(t *testing.T) {
 	parallel(t)
 	for name, file := range packages(t) {
 		t.Run(name, func(t *testing.T) {

@@ -19,8 +19,9 @@ import (
 // pageMachine is the machine that runs the mobile approval server. No test user requests access to it.
 const pageMachine = "web1"
 
-// TestApproversAnswerInABrowser has bob answer on his own page at the desk, and then from a phone.
-func TestApproversAnswerInABrowser(t *testing.T) {
+// TestApproversDecideRequestsInABrowserOnDesktopAndPhone has bob answer on his own page at the desk, and then from a
+// phone.
+func TestApproversDecideRequestsInABrowserOnDesktopAndPhone(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0)

@@ -17,7 +17,7 @@ import (
 
 // The page is off when it is installed, runs without root after the commands of its guide, does not start beside a
 // broker, and is gone after a purge.
-func TestPageRunsByItsUnit(t *testing.T) {
+func TestMobileServerSystemdUnitWorksAsDocumented(t *testing.T) {
 	parallel(t)
 	files := packages(t)
 	dir := t.TempDir()

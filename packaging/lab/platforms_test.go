@@ -38,7 +38,7 @@ var platforms = []platform{
 		portableDir, "pim-ssh-host-[0-9]*.rpm", "rpm -U --replacepkgs", "rpm -e"},
 }
 
-func TestPlatforms(t *testing.T) {
+func TestEverySupportedPlatformEnforcesGrantsAndRejectsForgedAccess(t *testing.T) {
 	t.Parallel()
 	for _, p := range platforms {
 		t.Run(p.name, func(t *testing.T) {

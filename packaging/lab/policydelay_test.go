@@ -17,7 +17,7 @@ import (
 // A thief has the key of the steward dave, and makes mallory eligible for a role that needs no approval. The steward
 // carol stops that revision, and mallory never gets in. The same change works when nobody stops it, also on a host that
 // was offline while it waited.
-func TestAStoppedRevisionNeverOpensAHost(t *testing.T) {
+func TestPolicyRevisionStoppedDuringDelayNeverGrantsAccess(t *testing.T) {
 	parallel(t)
 	const delay = 45 * time.Second
 	text := strings.Replace(string(read(t, "policy.yaml")), "people: [dave]}", fmt.Sprintf("people: [carol, dave], delay: %s}", delay), 1)

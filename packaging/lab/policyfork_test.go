@@ -14,7 +14,7 @@ import (
 type forkedLab struct{ *guideReader }
 
 // In 0.5.0, two simultaneous changes locked every host. The upgrade and the runbook let users in again.
-func TestHostsRecoverFromAFork(t *testing.T) {
+func TestHostsLockedByAPolicyForkRecoverWhenTheRunbookIsFollowed(t *testing.T) {
 	parallel(t)
 	f := forkedLab{newGuideReader(t, upRelease(t, release050.commit).Lab)}
 	f.addSecondStewardWith050(t)

@@ -14,7 +14,7 @@ import (
 
 // Two stewards change the policy at the same moment, 50 times, and then one of them runs 20 commands in parallel.
 // Meanwhile alice logs in again and again.
-func TestSimultaneousPolicyChangesRefuseNoLogin(t *testing.T) {
+func TestLoginsKeepWorkingDuringConcurrentPolicyChanges(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--brokers", "3")}
 	s.addSecondSteward(t)

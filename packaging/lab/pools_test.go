@@ -49,8 +49,8 @@ roles:
   release: {hosts: {labels: {tier: web}}, accounts: [deploy], eligible: [shop], approvals: none, trusts: [github], longest: 20m, by_label: true}
 `
 
-// TestPools follows pools.md.
-func TestPools(t *testing.T) {
+// TestHostPoolsGuideWorksAsWritten follows pools.md.
+func TestHostPoolsGuideWorksAsWritten(t *testing.T) {
 	labtest.InstallTrees(t, "cloud")
 	parallelFirst(t)
 	s := upCloud(t)

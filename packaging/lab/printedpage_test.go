@@ -18,7 +18,7 @@ var typedOnPage = regexp.MustCompile(`(?m)^      (\S.*)$`)
 // Custodians test their keys on every host by one command. Then brokers, agents and name service are dead, and somebody
 // who never used pim-ssh types the lines on the printed page: within a minute they are root. Once the brokers run
 // again, the entry waits for a review.
-func TestBreakglassByThePrintedPage(t *testing.T) {
+func TestPrintedBreakGlassInstructionsGiveRootDuringOutage(t *testing.T) {
 	parallel(t)
 	l := labtest.Up(t, "--hosts", "2")
 	l.Exec(t, "desk", "install", "-o", "dave", "-m", "600", "/root/custodians/c1", "/root/custodians/c3",

@@ -13,7 +13,7 @@ import (
 )
 
 // A pipe behind the lab ends only when every process that the lab started has closed it.
-func TestAFailedInstallationOfDebianLeavesNoPrinter(t *testing.T) {
+func TestFailedLabDebianInstallLeavesNoProgressProcessRunning(t *testing.T) {
 	parallel(t)
 	cache := t.TempDir()
 	cmd := exec.Command("./lab", "trees")

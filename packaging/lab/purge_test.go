@@ -75,7 +75,7 @@ type cleanHost struct {
 
 // Installing changes nobody's access. What enforcing takes away is restored when the package is removed, which an
 // administrator's line with our module prevents, and when it is purged in a window.
-func TestPurgeRestoresEtc(t *testing.T) {
+func TestPurgingThePackageRestoresTheFilesInEtc(t *testing.T) {
 	parallel(t)
 	files := packages(t)
 	s, host := oldHost(t)
@@ -218,7 +218,7 @@ func (u cleanHost) wantNothingLeft(t *testing.T) {
 // The next version is installed while a shell, a sudo run and a session with a group are open. They go on, the new
 // agent serves the same grants and refuses everything else, /etc does not change, and all of it ends on time with the
 // new agent dead.
-func TestUpgradeInsideAWindow(t *testing.T) {
+func TestPackageUpgradeKeepsOpenSessionsAndEndsThemOnTime(t *testing.T) {
 	parallel(t)
 	next := newer(t, packages(t)["pim-ssh-host"])
 	s := newGroupHostLab(t, 1)

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-func TestQuickstartOnDebianTesting(t *testing.T) {
+func TestQuickstartWorksOnDebianTesting(t *testing.T) {
 	t.Parallel()
 	followQuickstart(t, "forky", renumberVM)
 }

@@ -12,9 +12,9 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestHostsAreHeardInTime follows a host through what used to delay its word: many changes of its mode, many reports
-// before an urgent one, and brokers that were away.
-func TestHostsAreHeardInTime(t *testing.T) {
+// TestHostStatusAndUrgentReportsReachBrokersPromptly follows a host through what used to delay its word: many changes
+// of its mode, many reports before an urgent one, and brokers that were away.
+func TestHostStatusAndUrgentReportsReachBrokersPromptly(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.revise(t, "\nroles:\n", probeRole)

@@ -91,9 +91,9 @@ func breakagesOfFiles(t *testing.T) []breakage {
 	return all
 }
 
-// TestReadyMeansThatGrantsWork breaks two hosts side by side in many ways. After each it compares what `host list` and
-// `request` say with what a real login and a real sudo do under a new grant, and mends the host.
-func TestReadyMeansThatGrantsWork(t *testing.T) {
+// TestHostReadyStatusMatchesWhetherLoginAndSudoWork breaks two hosts side by side in many ways. After each it compares
+// what `host list` and `request` say with what a real login and a real sudo do under a new grant, and mends the host.
+func TestHostReadyStatusMatchesWhetherLoginAndSudoWork(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.revise(t, "\nroles:\n", probeRole)

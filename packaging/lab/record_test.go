@@ -26,7 +26,7 @@ const (
 // its session, also while the host was cut off; what a window left behind; what is privileged without a grant. Reports
 // that root on the host removed leave a gap, and every broker raises an alarm. Then the attacker has b1's disk and log
 // key.
-func TestRecord(t *testing.T) {
+func TestHostActivityReachesAuditLog(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--off", "web1")}
 	id := s.grant(t, "alice", "db-admin@db1", "30m", "bob")

@@ -76,8 +76,9 @@ const (
 	cannotRecord  = "the role requires session recording, and this host cannot record"
 )
 
-// TestHostDecidesWhatIsRecorded follows one grant through revisions that record more and more, and then nothing.
-func TestHostDecidesWhatIsRecorded(t *testing.T) {
+// TestHostRecordsSessionsAccordingToCurrentPolicyRevision follows one grant through revisions that record more and
+// more, and then nothing.
+func TestHostRecordsSessionsAccordingToCurrentPolicyRevision(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	key := newKey(t)

@@ -29,7 +29,7 @@ var sudoScripts = map[string]struct{ script, prints, recorded string }{
 }
 
 // Debian 12 has sudo 1.9.13, and Debian 13 has 1.9.16.
-func TestRecordedSudoKeepsItsStreams(t *testing.T) {
+func TestRecordingSudoDoesNotAlterStdinStdoutOrStderr(t *testing.T) {
 	labtest.InstallTrees(t)
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--trixie", "web1")}

@@ -26,8 +26,9 @@ roles:
     approvals: {count: 1, from: [approvers]}, longest: 1h, record: required}
 `
 
-// TestRecordings has people work under roles that record, on Debian 12 (db1) and 13 (web1), and frank find it again.
-func TestRecordings(t *testing.T) {
+// TestEveryKindOfSessionIsRecordedAndFoundByAuditor has people work under roles that record, on Debian 12 (db1) and 13
+// (web1), and frank find it again.
+func TestEveryKindOfSessionIsRecordedAndFoundByAuditor(t *testing.T) {
 	labtest.InstallTrees(t)
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--trixie", "web1")}

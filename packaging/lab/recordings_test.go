@@ -65,8 +65,8 @@ func prints(t testing.TB, shell *labtest.Session, word string) {
 	shell.Expect(t, word+"-42", timeout)
 }
 
-// recordedWork is a quick check that a terminal, a command and a sudo run are recorded. TestRecordings has the thorough
-// checks.
+// recordedWork is a quick check that a terminal, a command and a sudo run are recorded.
+// TestEveryKindOfSessionIsRecordedAndFoundByAuditor has the thorough checks.
 func (s fullLab) recordedWork(t *testing.T) {
 	id := s.grantRecorded(t, "db1", "5m")
 	shell := s.rootShell(t, "root@db1")

@@ -26,7 +26,7 @@ const (
 	sharedAccount    = `CORP\SQL`
 )
 
-func TestHostsOfBothReleases(t *testing.T) {
+func TestGrantsAreEnforcedAndAuditedOnDebian12And13(t *testing.T) {
 	labtest.InstallTrees(t)
 	parallelFirst(t)
 	s := &twoReleases{fullLab: fullLab{labtest.Up(t, "--trixie", "web1")}}

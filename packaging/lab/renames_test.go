@@ -16,9 +16,9 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-// TestCreatedAccountFollowsItsUser renames zoe while she is logged in, and then gives her name to a newcomer. The test
-// plays the broker, so that it can deliver a grant late.
-func TestCreatedAccountFollowsItsUser(t *testing.T) {
+// TestCreatedAccountIsRenamedWithUserAndNotGivenToNewcomer renames zoe while she is logged in, and then gives her name
+// to a newcomer. The test plays the broker, so that it can deliver a grant late.
+func TestCreatedAccountIsRenamedWithUserAndNotGivenToNewcomer(t *testing.T) {
 	parallel(t)
 	a := ssoAttack{corp: brokertest.NewProvider(t, "corp")}
 	a.keys = hosttest.NewKeyServer(t, a.corp)

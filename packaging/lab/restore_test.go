@@ -16,9 +16,9 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestRestore is what an operator does when the brokers' disks are gone, and what it means for open sessions. Each step
-// needs those before it.
-func TestRestore(t *testing.T) {
+// TestWipedBrokersCanBeRestoredFromBackup is what an operator does when the brokers' disks are gone, and what it means
+// for open sessions. Each step needs those before it.
+func TestWipedBrokersCanBeRestoredFromBackup(t *testing.T) {
 	parallel(t)
 	r := &lostCluster{fullLab: upWithShortGrace(t, "--brokers", "3"), test: t}
 	for _, step := range []struct {

@@ -17,7 +17,7 @@ import (
 )
 
 // db1 is off from before the archived period until after the restore. web1 runs all the time.
-func TestHostsGoOnAfterARestoreBesideAnArchive(t *testing.T) {
+func TestHostsKeepWorkingAfterRestoreOfPartlyArchivedAuditLog(t *testing.T) {
 	parallel(t)
 	file := filepath.Join(t.TempDir(), "policy.yaml")
 	if err := os.WriteFile(file, append(read(t, "policy.yaml"), "archive: {at: /srv/archive, keep: 1s}\n"...), 0o644); err != nil {

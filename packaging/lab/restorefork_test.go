@@ -11,7 +11,7 @@ import (
 )
 
 // A restore loses carol's revision while db1, which has it, is silent. dave signs that number again despite the warning.
-func TestForkAfterARestore(t *testing.T) {
+func TestHostRecoversFromPolicyForkCausedByRestore(t *testing.T) {
 	parallel(t)
 	r := newGuideReader(t, labtest.Up(t, "--brokers", "1", "--hosts", "1"))
 	r.addSecondSteward(t)

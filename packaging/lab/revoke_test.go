@@ -14,7 +14,7 @@ import (
 
 // Each way to end a grant before its window ends also ends what runs under it, on all of its hosts, and nothing else.
 // The person who ends it sees on how many hosts it has ended. BenchmarkRevoke measures how soon.
-func TestRevoke(t *testing.T) {
+func TestEndingGrantEarlyKillsOnlyItsSessionsOnAllHosts(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	t.Run("revoked by an operator", s.revoked)
@@ -26,8 +26,8 @@ func TestRevoke(t *testing.T) {
 	t.Run("a blocked key no longer opens its own account", s.keyBlocked)
 }
 
-// keyBlocked is a quick check that a host refuses a blocked key. TestBlockedKeyOpensNothing, in `make soak`, has the
-// thorough checks.
+// keyBlocked is a quick check that a host refuses a blocked key. TestBlockedKeyCannotLogInToAnyAccount, in `make soak`,
+// has the thorough checks.
 func (s fullLab) keyBlocked(t *testing.T) {
 	s.ssh(t, "mallory", "db1", "true").Want(t, 0)
 	s.pim(t, "dave", "block", "mallory", "--why", "stolen").Want(t, 0)

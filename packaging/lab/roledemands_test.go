@@ -53,8 +53,8 @@ type roleDemands struct {
 	securityKey signtest.SecurityKey
 }
 
-// roleDemands tests how users meet the requirements that a role can have. TestForgedAccess checks that hosts refuse
-// requests that do not meet them.
+// roleDemands tests how users meet the requirements that a role can have.
+// TestHostRejectsAccessForgedWithStolenBrokerKeys checks that hosts refuse requests that do not meet them.
 func (s fullLab) roleDemands(t *testing.T) {
 	a := roleDemands{s, signtest.SecurityEd25519("alice")}
 	plain := strings.TrimSpace(string(s.Get(t, "desk", "/home/alice/.ssh/id_ed25519.pub")))

@@ -30,10 +30,11 @@ type runbooks struct {
 	openAtBackup       []string // the ids of the grants that were open at the backup
 }
 
-// TestRunbooks grows a deployment as doctor advises, and turns on recordings. It then follows a drill, the runbooks, the
-// backup guide and the operators' troubleshooting word for word. Before each section it creates the situation, and
-// afterwards it checks the effect. At the end, the monthly report must lack only what was really lost.
-func TestRunbooks(t *testing.T) {
+// TestOperatorRunbooksWorkAsWritten grows a deployment as doctor advises, and turns on recordings. It then follows a
+// drill, the runbooks, the backup guide and the operators' troubleshooting word for word. Before each section it
+// creates the situation, and afterwards it checks the effect. At the end, the monthly report must lack only what was
+// really lost.
+func TestOperatorRunbooksWorkAsWritten(t *testing.T) {
 	parallelFirst(t)
 	debs := packages(t)
 	l := labtest.Up(t, "--bare", "--idle", "--brokers", "3", "--hosts", "1")
@@ -56,7 +57,7 @@ func TestRunbooks(t *testing.T) {
 		"A compromised host":     r.compromisedHost,
 		"Upgrade":                r.upgrade,
 
-		forkRunbook: func(*testing.T, func()) {}, // TestHostsRecoverFromAFork follows it
+		forkRunbook: func(*testing.T, func()) {}, // TestHostsLockedByAPolicyForkRecoverWhenTheRunbookIsFollowed follows it
 	})
 	r.followGuide(t, "operate/backup.md", guideChecks{
 		"Back up":                   r.backUp,

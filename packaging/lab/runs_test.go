@@ -14,7 +14,7 @@ import (
 // Every sudo run under a grant is moved to the grant's unit before sudoers decides, a listing and a refused command
 // too, also where sudoers disables PAM. Only runs that started are reported, from the background too, and nothing of
 // the others stays. None may hang: a PAM module in Go did, in 28 of 5 691 runs. In `make soak` there are 2000.
-func TestSudoRunsArePlacedAndReported(t *testing.T) {
+func TestSudoRunsAreMovedIntoGrantUnitAndReported(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]

@@ -15,8 +15,9 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestScriptsGuide follows integrate/scripts.md. The program robot gets mallory's account on desk, with a new key and no settings.
-func TestScriptsGuide(t *testing.T) {
+// TestScriptingGuideWorksAsWritten follows integrate/scripts.md. The program robot gets mallory's account on desk, with
+// a new key and no settings.
+func TestScriptingGuideWorksAsWritten(t *testing.T) {
 	parallel(t)
 	r := newGuideReader(t, labtest.Up(t, "--brokers", "1", "--hosts", "1", "--unrecorded"))
 	wait.Within(t, "db1 to say which policies it reads", timeout, func() bool {

@@ -24,7 +24,7 @@ type selinuxHost struct {
 
 // A host that observes boots with SELinux enforcing, and goes from there to enforce, a grant and break-glass. The test
 // does not run in parallel: the emulated machine needs a whole core.
-func TestPlatformSELinux(t *testing.T) {
+func TestGrantsAndBreakGlassWorkWithSELinuxEnforcing(t *testing.T) {
 	s := &selinuxHost{fullLab: fullLab{labtest.Up(t, "--hosts", "1", "--system", "db1=selinux")}}
 	s.savePolicies(t)
 	s.revise(t, "    accounts: [postgres]\n", "    accounts: [postgres]\n    groups: [www-data]\n")

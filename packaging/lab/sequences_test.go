@@ -15,7 +15,7 @@ import (
 
 // Grants that open and end in any order must leave exactly the right rules, records, units and processes on a real
 // host. In `make soak` there are five hundred sequences on each of four hosts. The test itself is in package agent.
-func TestSequencesOfGrants(t *testing.T) {
+func TestRandomGrantSequencesLeaveCorrectStateOnRealHost(t *testing.T) {
 	parallel(t)
 	hosts := 1
 	each := 10
@@ -35,8 +35,8 @@ func TestSequencesOfGrants(t *testing.T) {
 			s.Renew(t, host, "--bare")
 			s.Put(t, host, "/root/agent.test", 0o755, read(t, program))
 			got := s.BeginLab(t, "exec", host, "--", "env", fmt.Sprintf("PIM_SEQUENCES=%d", each), "/root/agent.test",
-				"-test.v", "-test.timeout=30m", "-test.run=^TestRandomSequences$").Wait(t, 30*time.Minute)
-			if got.Code != 0 || !strings.Contains(got.Out, "--- PASS: TestRandomSequences") {
+				"-test.v", "-test.timeout=30m", "-test.run=^TestRandomSequencesOfGrantsAndRestartsLeaveCorrectHostState$").Wait(t, 30*time.Minute)
+			if got.Code != 0 || !strings.Contains(got.Out, "--- PASS: TestRandomSequencesOfGrantsAndRestartsLeaveCorrectHostState") {
 				t.Fatalf("exit code %d\n%s", got.Code, got.Out)
 			}
 			for line := range strings.Lines(got.Out) {

@@ -12,7 +12,7 @@ import (
 )
 
 // alice and erin work in one account at the same time, each under her own grant.
-func TestSharedAccounts(t *testing.T) {
+func TestUsersSharingAccountAreEachBoundByOwnGrant(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.revise(t, "accounts: [deploy]\n", "accounts: [deploy]\n    sudo_from: deploy\n"+

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// TestSickHosts runs the rows of the table that TestSomeSickHosts leaves out. It keeps two cores busy by itself.
-func TestSickHosts(t *testing.T) {
+// TestFaultyHostsDegradeOnlyAsDocumentedInTheSlowScenarios runs the rows of the table that
+// TestFaultyHostsDegradeOnlyAsDocumentedInTheQuickScenarios leaves out. It keeps two cores busy by itself.
+func TestFaultyHostsDegradeOnlyAsDocumentedInTheSlowScenarios(t *testing.T) {
 	checkSicknesses(t, 8, func(s sickness) bool { return !s.quick })
 }
 
@@ -18,8 +19,9 @@ func (s sickness) canEase() bool {
 	return slices.Contains([]string{"pids:5", "fds:0", "agent:no-fds"}, s.conditions)
 }
 
-// TestSomeSickHosts runs a few rows of the table. TestSickHosts runs the others.
-func TestSomeSickHosts(t *testing.T) {
+// TestFaultyHostsDegradeOnlyAsDocumentedInTheQuickScenarios runs a few rows of the table.
+// TestFaultyHostsDegradeOnlyAsDocumentedInTheSlowScenarios runs the others.
+func TestFaultyHostsDegradeOnlyAsDocumentedInTheQuickScenarios(t *testing.T) {
 	parallel(t)
 	checkSicknesses(t, 3, func(s sickness) bool { return s.quick })
 }

@@ -89,7 +89,7 @@ var sicknesses = []sickness{
 
 var worseRow = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| [^|]+ \|$`)
 
-func TestManualListsWhereASickHostDoesWorseThanStock(t *testing.T) {
+func TestManualListsFaultsWhereHostDoesWorseThanWithoutPimSSH(t *testing.T) {
 	parallel(t)
 	_, section, _ := strings.Cut(string(read(t, "../doc/operate/troubleshooting.md")), "| Condition | What fails | Why |\n")
 	section, _, _ = strings.Cut(section, "\n\n")

@@ -22,9 +22,9 @@ type team struct {
 // web2Machine is the lab's name for the VM that the team calls web2.
 const web2Machine = "h3"
 
-// TestSmallTeam follows the quickstart and then small-team.md, on VMs that have only a shared account. The team then works
-// for a month, and loses a laptop and its broker.
-func TestSmallTeam(t *testing.T) {
+// TestSmallTeamGuideWorksIncludingLossOfLaptopAndBroker follows the quickstart and then small-team.md, on VMs that have
+// only a shared account. The team then works for a month, and loses a laptop and its broker.
+func TestSmallTeamGuideWorksIncludingLossOfLaptopAndBroker(t *testing.T) {
 	labtest.InstallTrees(t, "trixie") // it has Python, for Ansible
 	s := team{startCloudVM(t, "bookworm", "22", "--hosts", "3", "--idle", "--trixie", "web1", "--trixie", web2Machine), readGuide(t, smallTeam)}
 	s.sh(t, "desk", "sed -i 's/ "+web2Machine+"$/ web2/' /etc/hosts; rm /etc/ssh/ssh_known_hosts; install -d -o dave /media/usb")

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestSmallTeamHasLittleToLearn(t *testing.T) {
+func TestSmallTeamGuideUsesFewCommandsAndGlossaryTerms(t *testing.T) {
 	parallel(t)
 	name := regexp.MustCompile(`^(pim-ssh (policy|user|host|audit|alerts) [a-z]+|pim-\w+ [a-z-]+|\S+)`)
 	commands := map[string]bool{}

@@ -15,7 +15,7 @@ import (
 
 // dave, the only steward, is lost three times, and each time two custodians sign a policy in his place. He returns
 // twice before its delay is over, and once after it.
-func TestLostStewards(t *testing.T) {
+func TestCustodiansCanReplaceLostStewardAfterDelay(t *testing.T) {
 	parallel(t)
 	lostStewards(t, 0)
 }

@@ -14,7 +14,7 @@ import (
 
 // A sudo rule from before gives nothing on an enforcing host, with and without a live grant, with the agent alive or
 // dead. The grant itself works in the shell that alice opened before it, over plain ssh without forwarding.
-func TestEarlierSudoRulesGiveNothing(t *testing.T) {
+func TestPreexistingSudoRulesStopWorkingOnEnforcingHost(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
@@ -66,7 +66,7 @@ until [ -S /run/pim-ssh/pam.sock ] && [ -S /run/pim-ssh/principals.sock ]; do sl
 
 // Dead, stopped, or replaced by a listener that answers garbage, the agent lets nobody in, and accounts that need no
 // grant work as before. BenchmarkRefusals measures how long the refusals take.
-func TestDeadAgent(t *testing.T) {
+func TestDeadAgentFailsClosedOnlyForAccountsThatNeedGrant(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
@@ -178,7 +178,7 @@ select undef, undef, undef, 0.01 until qx(cat /proc/locks) =~ /BREAKER +\w+ +$su
 select undef, undef, undef, 0.02 until -e "/tmp/go"; kill CONT => $sudo; waitpid $sudo, 0; exit $? >> 8`
 
 // alice may be root for a while. She has her sudo wait between its rule and PAM until she has a lesser grant.
-func TestThreatSudoThatWaitsForALaterGrant(t *testing.T) {
+func TestThreat_PausedSudoCannotUseRevokedRuleUnderLaterGrant(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]

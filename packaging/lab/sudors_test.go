@@ -25,7 +25,7 @@ const (
 	hasEnd     = "grep -q NOTAFTER /run/pim-ssh/sudoers.d/g-*"
 )
 
-func TestPlatformSudoRs(t *testing.T) {
+func TestGrantsAreEnforcedAndAuditedWithSudoRS(t *testing.T) {
 	parallel(t)
 	s := twoSudos{fullLab{labtest.Up(t, "--unrecorded", "--system", "db1=sudo-rs", "--system", "web1=trixie")}}
 	for _, host := range []string{"db1", "web1"} {

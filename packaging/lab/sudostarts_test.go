@@ -35,7 +35,7 @@ wait`
 // sudo is called again and again while a window ends. No run may start a second after the end or later, and none may
 // live 5 s after it, with the agent alive or killed just before the end. In `make soak` it is called as fast as
 // possible.
-func TestSudoStartsAroundTheEnd(t *testing.T) {
+func TestNoSudoRunStartsOrSurvivesAfterGrantExpires(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
 	t.Run("the agent alive", func(t *testing.T) { s.sudoStarts(t, s.hosts[0], false) })

@@ -19,8 +19,9 @@ import (
 
 var brokers = []string{"b1", "b2", "b3"}
 
-// TestThreeBrokers checks what a deployment with three brokers must withstand, all on one lab.
-func TestThreeBrokers(t *testing.T) {
+// TestThreeBrokerClusterSurvivesCrashesAndPartitions checks what a deployment with three brokers must withstand, all on
+// one lab.
+func TestThreeBrokerClusterSurvivesCrashesAndPartitions(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--brokers", "3", "--off", "web1")}
 	for _, step := range []struct {

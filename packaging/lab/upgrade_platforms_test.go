@@ -23,7 +23,7 @@ var (
 )
 
 // This is TestADeploymentUpgradesInPlace for the releases between the oldest and the newest.
-func TestADeploymentOfAMiddleReleaseUpgradesInPlace(t *testing.T) {
+func TestDeploymentUpgradesInPlaceFromIntermediateReleases(t *testing.T) {
 	parallel(t)
 	for _, from := range []release{release050, release060} {
 		t.Run(from.version, func(t *testing.T) { upgradeInPlace(t, from) })

@@ -16,7 +16,7 @@ const poolImage = "pool: {name: web, chain: /etc/pim-ssh/chain, key: /etc/pim-ss
 
 // A deployment of 0.7.0 has a user who was removed without a block, an export of policy.yaml from before that, and an image
 // for a pool. The new defaults neither bring that user back nor lock anybody else out.
-func TestOldExportsAndImagesAfterAnUpgrade(t *testing.T) {
+func TestOldPolicyExportsAndPoolImagesStaySafeToUseAfterUpgrade(t *testing.T) {
 	parallel(t)
 	s := upRelease(t, newestRelease.commit)
 	s.As(t, "dave", "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "pool.key").Want(t, 0)

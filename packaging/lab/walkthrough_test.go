@@ -21,8 +21,9 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-// TestRequestApproveUseReturn goes through what people do with pim-ssh, on one lab. Each step needs those before it.
-func TestRequestApproveUseReturn(t *testing.T) {
+// TestGrantCanBeRequestedApprovedUsedAndGivenUpOnRealHosts goes through what people do with pim-ssh, on one lab. Each
+// step needs those before it.
+func TestGrantCanBeRequestedApprovedUsedAndGivenUpOnRealHosts(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	for _, step := range []struct {

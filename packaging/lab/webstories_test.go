@@ -62,8 +62,9 @@ func awaitElement(tab *browsertest.Tab, selector string) {
 	tab.Wait(fmt.Sprintf(`(document.querySelector(".held #status a")?.click(), document.querySelector(%q))`, selector))
 }
 
-// TestStoriesInABrowser follows users through pim-ssh web. TestApproversAnswerInABrowser has the phone.
-func TestStoriesInABrowser(t *testing.T) {
+// TestWebUIRequestRevokeAndAuditFlowsWorkInABrowser follows users through pim-ssh web.
+// TestApproversDecideRequestsInABrowserOnDesktopAndPhone has the phone.
+func TestWebUIRequestRevokeAndAuditFlowsWorkInABrowser(t *testing.T) {
 	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.pim(t, "alice", "login", "--setup", "--no-sso").Want(t, 0)

@@ -92,7 +92,7 @@ type windowsCompany struct {
 
 const windowsFleet = 300
 
-func TestPlatformWindows(t *testing.T) {
+func TestWindowsClientWorksUnderWine(t *testing.T) {
 	parallel(t)
 	client := buildForWindows(t, "./cmd/pim-ssh")
 	ssh := buildForWindows(t, "./packaging/lab/testdata/winssh")

@@ -18,13 +18,13 @@ import (
 )
 
 var (
-	witnessSeed   = flag.Uint64("witness.seed", 1, "the first seed of TestVerifiedAgainstSSHDAndSudo")
+	witnessSeed   = flag.Uint64("witness.seed", 1, "the first seed of TestAuditResultsAgreeWithSSHDAndSudoLogsInRandomScenarios")
 	witnessSeeds  = flag.Uint64("witness.seeds", 0, "how many seeds it runs (default: 1, or 40 with the tag soak)")
 	witnessSteps  = flag.String("witness.steps", "", "play these steps, such as 'use command', instead of random ones")
 	witnessSource = flag.String("witness.source", "", "test the packages that were built in this checkout instead")
 )
 
-func TestVerifiedAgainstSSHDAndSudo(t *testing.T) {
+func TestAuditResultsAgreeWithSSHDAndSudoLogsInRandomScenarios(t *testing.T) {
 	t.Parallel()
 	const longRun, rounds = 40, 4
 	seeds := max(*witnessSeeds, 1)

@@ -44,7 +44,7 @@ type workload struct {
 
 // Every login and sudo run in the hosts' own logs is in audit grants and in audit evidence, or lies in a gap that their
 // verdicts name. workloadlogs_test.go compares them.
-func TestEveryLoginAndSudoRunIsAccountedFor(t *testing.T) {
+func TestNoLoginOrSudoRunIsSilentlyMissingFromTheAuditLog(t *testing.T) {
 	labtest.InstallTrees(t, "directory")
 	parallel(t)
 	s := fullLab{labtest.Up(t, "--directory", "--system", "web1=bookworm")}

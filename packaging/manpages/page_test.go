@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestReleasedPagesKeepTheirNamesAndSections(t *testing.T) {
+func TestReleasedManPagesKeepTheirNamesAndSections(t *testing.T) {
 	dir := t.TempDir()
 	if err := write("../doc/reference", dir, footer{}); err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestReleasedPagesKeepTheirNamesAndSections(t *testing.T) {
 	}
 }
 
-func TestRoff(t *testing.T) {
+func TestMarkdownIsConvertedToRoffManPage(t *testing.T) {
 	pages, err := readPages(fstest.MapFS{
 		"README.md": {Data: []byte("# Index\n")},
 		"part.md":   {Data: []byte("# Part\n\n## Group\n\n### an_id\n\n```sh\n# comment\n.dot '~' \\n --flag\n```\n")},
@@ -96,7 +96,7 @@ T}
 	}
 }
 
-func TestMalformedPagesAreRefused(t *testing.T) {
+func TestMalformedManPageSourcesAreRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"# a(1)\n\nNo NAME line.\n\n":                        `"a - summary"`,
 		"# a(1)\n\na - two\nlines\n\n":                       `"a - summary"`,

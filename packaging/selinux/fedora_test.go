@@ -88,7 +88,7 @@ func read(t *testing.T, path string) string {
 }
 
 // A name that a policy lacks fails the whole module, or silently turns off an optional block.
-func TestModuleFitsFedorasPolicy(t *testing.T) {
+func TestSELinuxModuleUsesOnlyNamesDefinedInFedoraPolicy(t *testing.T) {
 	statements, _ := parse(token.FindAllString(comment.ReplaceAllString(read(t, "pim-ssh.cil"), ""), -1))
 	needs := map[string][]string{}
 	collect(needs, "module", statements)

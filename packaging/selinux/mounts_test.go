@@ -13,7 +13,7 @@ var (
 )
 
 // A mount that SELinux denies fails the unit with 226/NAMESPACE. A leading "-" only excuses a path that does not exist.
-func TestUnitsOfTheRPMsMountOnlyWhereFedorasPolicyAllows(t *testing.T) {
+func TestSystemdUnitsMountOnlyWhereFedoraSELinuxPolicyAllows(t *testing.T) {
 	allowed := map[string]bool{}
 	for line := range strings.Lines(read(t, "testdata/mounton.txt")) {
 		if fields := strings.Fields(line); len(fields) > 0 && fields[0] != "#" {
@@ -54,7 +54,7 @@ func mountPoints(unit string) (paths []string) {
 }
 
 // On RHEL, only the mode of /etc/shadow keeps the broker out.
-func TestBrokerCannotOverrideFileModes(t *testing.T) {
+func TestBrokerUnitHasNoCapabilityToBypassFilePermissions(t *testing.T) {
 	sets := regexp.MustCompile(`(?m)^CapabilityBoundingSet=.*`).FindAllString(read(t, "../systemd/pim-brokerd.service"), -1)
 	if len(sets) != 1 || sets[0] != "CapabilityBoundingSet=CAP_NET_BIND_SERVICE" {
 		t.Errorf("got %q", sets)

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestOnlyCreatedAccountsAreExpired(t *testing.T) {
+func TestOnlyAccountsCreatedByAgentAreExpired(t *testing.T) {
 	m := newMaker(t)
 	m.Shadow = m.dir + "/shadow"
 	var calls []string

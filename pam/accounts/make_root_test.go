@@ -10,7 +10,7 @@ import (
 )
 
 // The account gets a group of its name, which a package that is installed later would take for its own.
-func TestMakeCreatesNoGroupThatEqualsRoot(t *testing.T) {
+func TestAccountCreationRefusesNameOfRootEquivalentGroup(t *testing.T) {
 	onHosts(t, map[string]func(*host){"in any case": func(h *host) {
 		for _, group := range append(policy.RootEquivalents(), "Wheel") {
 			h.refuses(claim(zoe, statement.Account(group), 1), "equivalent to root")

@@ -82,13 +82,13 @@ func (m testMaker) withSSSDChanging(before, after string) {
 	m.withGetent("*) sed -i s/:." + before + "/:\\ " + after + "/ " + m.dir + "/bin/sssctl")
 }
 
-func TestMakeNeedsAnOwner(t *testing.T) {
+func TestAccountIsNotCreatedUnlessAnOwnerIsNamed(t *testing.T) {
 	if err := newMaker(t).Make(t.Context(), Order{Account: "zoe"}); !strings.Contains(fmt.Sprint(err), "no owner") {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestMakeRefuses(t *testing.T) {
+func TestAccountCreationFailsOnConflictsOrLookupErrors(t *testing.T) {
 	for _, c := range []struct {
 		account statement.Account
 		prepare func(testMaker)
@@ -136,7 +136,7 @@ func TestMakeRefuses(t *testing.T) {
 	}
 }
 
-func TestAccountAndUIDStayWithTheirOwner(t *testing.T) {
+func TestCreatedAccountAndUIDAreNeverGivenToAnotherUser(t *testing.T) {
 	m := newMaker(t)
 	m.withSSSD("Online")
 	m.write("passwd", "")
@@ -184,7 +184,7 @@ func listedPerson(t *testing.T, name statement.Person, subjects map[statement.Is
 	return policy.PersonEntry{Account: statement.Account(name), Subjects: subjects, Keys: []statement.Key{key}}
 }
 
-func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {
+func TestAccountIsNotInheritedByLaterUserWithSameName(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMaker(t)
 	g := broker.Grant{Person: "zoe"}
@@ -207,7 +207,7 @@ func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {
 	m.must(m.CheckOwner(d.Chain, g, "zoe"))
 }
 
-func TestAccountWithoutItsBindingIsNobodys(t *testing.T) {
+func TestCreatedAccountWithoutOwnerRecordIsRefusedToEveryone(t *testing.T) {
 	m := newMaker(t)
 	m.write("passwd", fmt.Sprintf("zoe:x:%d:1:%s:/:/bin/sh\nbyhand:x:%d:1::/:/bin/sh\n", MinUID, madeComment, MinUID+1))
 	if err := m.CheckOwner(policy.Chain{}, broker.Grant{Person: "zoe"}, "zoe"); err == nil {
@@ -225,7 +225,7 @@ func TestAccountWithoutItsBindingIsNobodys(t *testing.T) {
 	}
 }
 
-func TestOwnerIsCheckedOnlyAgainstWhatCanBeRead(t *testing.T) {
+func TestAccountOwnerCheckFailsClosedOnUnreadableOrIncompleteData(t *testing.T) {
 	m := newMaker(t)
 	chain := brokertest.New(t, nil).Chain
 	_, errNote := m.Note("zoe")

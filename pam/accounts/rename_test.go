@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAccountFollowsItsSubject(t *testing.T) {
+func TestAccountIsRenamedWhenSSOUsernameChanges(t *testing.T) {
 	onHosts(t, map[string]func(*host){
 		// A name that differs only in case: https://github.com/hypothesis/h/pull/4295
 		"there and back": func(h *host) {
@@ -69,7 +69,7 @@ func TestAccountFollowsItsSubject(t *testing.T) {
 	})
 }
 
-func TestNewcomerGetsTheNameAndNothingElse(t *testing.T) {
+func TestNewUserReusingAccountNameInheritsNoFilesOrGroups(t *testing.T) {
 	after := func(command string, name statement.Account) func(*host) {
 		return func(h *host) {
 			leaver := h.give(claim(zoe, "zoe", 1))
@@ -95,7 +95,7 @@ func TestNewcomerGetsTheNameAndNothingElse(t *testing.T) {
 	})
 }
 
-func TestRenameIsRefused(t *testing.T) {
+func TestAccountRenameIsRefusedForStaleLoginOrReservedName(t *testing.T) {
 	onHosts(t, map[string]func(*host){
 		"for an older grant": func(h *host) {
 			h.give(claim(zoe, "zoe", 5))
@@ -138,7 +138,7 @@ func TestRenameIsRefused(t *testing.T) {
 	})
 }
 
-func TestOnlyANameFromAProviderHasAClaimTime(t *testing.T) {
+func TestAccountRequestHasALoginTimeOnlyIfItsNameComesFromSSO(t *testing.T) {
 	chain := brokertest.New(t, nil).Chain
 	for signIn, want := range map[*policy.SignIn]ClaimTime{nil: {}, {At: 1, Listed: true}: {}, {At: 1}: {1, 2}} {
 		if got := OrderFor(chain, broker.Grant{SignIn: signIn, Asked: 2}).Claimed; got != want {

@@ -39,7 +39,7 @@ func interrupting(calls map[string]string, prepare func(*host) Order, check func
 	return cases
 }
 
-func TestCreationSurvivesAKill(t *testing.T) {
+func TestAccountCreationRecoversFromKilledUseradd(t *testing.T) {
 	onHosts(t, interrupting(map[string]string{"groupadd": "rename exit", "useradd": "rename mkdir f?chown(at)?$ exit"},
 		func(*host) Order { return claim(zoe, "zoe", 1) },
 		func(h *host, o Order) {
@@ -49,7 +49,7 @@ func TestCreationSurvivesAKill(t *testing.T) {
 		}))
 }
 
-func TestRenameSurvivesAKill(t *testing.T) {
+func TestAccountRenameRecoversFromKilledUsermod(t *testing.T) {
 	onHosts(t, interrupting(map[string]string{"usermod": "rename exit", "groupmod": "rename exit"},
 		func(h *host) Order {
 			h.give(claim(zoe, "zoe", 1))

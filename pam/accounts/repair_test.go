@@ -68,7 +68,7 @@ func TestHalfMadeAccountIsRepaired(t *testing.T) {
 	})
 }
 
-func TestFailedStepIsReportedAndRetried(t *testing.T) {
+func TestFailedAccountSetupStepIsReportedAndRetried(t *testing.T) {
 	failing := func(damage func(*host), why string) func(*host) {
 		return func(h *host) {
 			a := h.createAs030("zoe", zoeUID)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestUIDRangeIsChecked(t *testing.T) {
+func TestNewUIDRangeRejectsReservedOrReversedRanges(t *testing.T) {
 	for uids, isValid := range map[[2]int64]bool{
 		{60001, 65533}: true, {65536, 1<<31 - 1}: true, {70000, 70000}: true,
 		{0, 0}: false, {60000, 60100}: false, {70001, 70000}: false, {60001, 65534}: false, {65535, 70000}: false,
@@ -21,7 +21,7 @@ func TestUIDRangeIsChecked(t *testing.T) {
 	}
 }
 
-func TestUIDsOfNewAccounts(t *testing.T) {
+func TestNewAccountsGetUnusedUIDsFromConfiguredRange(t *testing.T) {
 	onHosts(t, map[string]func(*host){
 		"come from the chosen range": func(h *host) {
 			before := h.give(claim(zoe, "zoe", 1))

@@ -151,8 +151,9 @@ type Agent struct {
 	applying       sync.Mutex                    // one call of ApplyPolicy at a time
 	applied        atomic.Pointer[appliedPolicy] // nil until the first check by applyPolicies
 
-	// writeRulesFile writes a grant's sudoers file. It is a field so that TestLyingBrokers can avoid the real function,
-	// sudoers.Tools.WriteRules, which starts two programs for each call.
+	// writeRulesFile writes a grant's sudoers file. It is a field so that
+	// TestLyingBrokersCannotMakeHostGrantMoreThanModelAllows can avoid the real function, sudoers.Tools.WriteRules,
+	// which starts two programs for each call.
 	writeRulesFile func(sudoers.Tools, context.Context, string, broker.Grant) error
 
 	// maxConnections is how many sudo sessions may keep their connection to the agent open. An open connection saves

@@ -34,7 +34,7 @@ func (h *agingHost) removeNewestTime() {
 	h.restart()
 }
 
-var simulatedDays = flag.Int("days", 3653, "how long TestHostStaysFlatForTenYears runs with the tag soak")
+var simulatedDays = flag.Int("days", 3653, "how long TestAgentMemoryAndDiskUseStayBoundedOverTenYears runs with the tag soak")
 
 // usage is the memory and disk space that a host uses at one moment.
 type usage struct{ heap, files, bytes int64 }
@@ -80,7 +80,7 @@ func (c *countedEnds) sendWaiting(ctx context.Context) {
 // and every end goes through the host's stream, tables and files. To keep the run within minutes, only one grant an
 // hour is signed (it lapses, the others are returned), only one a month is opened, the loop runs four times a day, and
 // reports go through the state directory on one day a month.
-func TestHostStaysFlatForTenYears(t *testing.T) {
+func TestAgentMemoryAndDiskUseStayBoundedOverTenYears(t *testing.T) {
 	days := *simulatedDays
 	if !soak.On {
 		days = 12

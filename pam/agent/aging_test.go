@@ -123,7 +123,7 @@ func (h *agingHost) withdrawMany(n int, span broker.RequestSpan) {
 	}
 }
 
-func TestAccessEndsWithEveryTableFull(t *testing.T) {
+func TestRevocationWorksWhenAllAgentStorageLimitsAreReached(t *testing.T) {
 	h := newAgingHost(t)
 	h.m.FillReports(2)
 	h.m.limits = ledger.Limits{Tombstones: 8, Dossiers: 4}

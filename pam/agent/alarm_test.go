@@ -13,7 +13,7 @@ import (
 
 // An emergency grant raises an alert on the host itself, once for each window, before anything can start. So does a role
 // without approval, if the policy asks for that.
-func TestUnapprovedGrantRaisesAlert(t *testing.T) {
+func TestEmergencyGrantRaisesAlertOnHostOnce(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		role  func(*policy.Role)
 		rings int

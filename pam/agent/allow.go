@@ -30,7 +30,7 @@ import (
 //   - The host is in observe mode (toAnswer, moveIntoUnit).
 //
 // Other files only supply grants and reasons to refuse. They must not touch verdict.allow, and the only function in
-// this file that they may call is Agent.answer. TestOnlyOneFileAllows checks both rules.
+// this file that they may call is Agent.answer. TestOnlyOneSourceFileCanDecideToAllowAccess checks both rules.
 
 // answer decides one query from sshd or sudo, and denies if it cannot decide. It also returns the verdict, which says
 // what remains to be done after the answer is sent.

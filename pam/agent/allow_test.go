@@ -11,7 +11,7 @@ import (
 )
 
 // An auditor who has read allow.go must have seen every way to an "allow".
-func TestOnlyOneFileAllows(t *testing.T) {
+func TestOnlyOneSourceFileCanDecideToAllowAccess(t *testing.T) {
 	fset := token.NewFileSet()
 	parse := func(name string, source any) *ast.File {
 		file, err := parser.ParseFile(fset, name, source, 0)

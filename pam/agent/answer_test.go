@@ -139,7 +139,7 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 	}
 }
 
-func TestALoggedRunBelongsToAGrantThatHadBegun(t *testing.T) {
+func TestLoggedSudoRunIsNotAttributedToFutureGrant(t *testing.T) {
 	d := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, d)
 	m.StoreGrant(laterGrant(d)) // it ends first
@@ -180,7 +180,7 @@ func (s *serving) expirePolicy() {
 
 // One certificate is right; each of the others has opened some system somewhere. Both ways in are tested: sshd's
 // principals command, and open_session with the whole certificate.
-func TestOnlyTheGrantsCertificateOpens(t *testing.T) {
+func TestLoginAcceptsOnlyCertificateMatchingGrant(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -281,7 +281,7 @@ func allowSocket(t *testing.T, path string) {
 	}
 }
 
-func TestGrantOnlyLoginNeedsExactlyOneCertificate(t *testing.T) {
+func TestLoginThatNeedsAGrantMustPresentExactlyOneCertificate(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -312,7 +312,7 @@ func TestGrantOnlyLoginNeedsExactlyOneCertificate(t *testing.T) {
 	}
 }
 
-func TestEachSocketAnswersItsOwnCallersAndKinds(t *testing.T) {
+func TestEachAgentSocketAcceptsOnlyItsOwnCallersAndQueryTypes(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -367,7 +367,7 @@ func TestEachSocketAnswersItsOwnCallersAndKinds(t *testing.T) {
 }
 
 // A refusal at the console names the one way in that is left.
-func TestConsoleRefusalNamesTheCustodians(t *testing.T) {
+func TestRefusedConsoleLoginSuggestsBreakGlass(t *testing.T) {
 	d := brokertest.New(t, nil)
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) {
 		doc.V = 4
@@ -418,7 +418,7 @@ func TestObservingHostOnlyLogsRefusals(t *testing.T) {
 	}
 }
 
-func TestRefusalNamesTheNextCommand(t *testing.T) {
+func TestRefusalSuggestsRequestCommandToRun(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.Enforce()
 	s := m.serve()
@@ -442,7 +442,7 @@ func TestRefusalNamesTheNextCommand(t *testing.T) {
 }
 
 // Linux before 6.13 shows real uids only in /proc; both ways must agree about a setuid program.
-func TestRealUIDOfASetuidProgram(t *testing.T) {
+func TestProcAndPidfdAgreeOnRealUIDOfSetuidProgram(t *testing.T) {
 	for _, uid := range []int{0, hosttest.AliceUID} {
 		sudo := hosttest.NewCaller(t, uid, 0)
 		got, err := system.RealUID(sudo.Cmd.Process.Pid)

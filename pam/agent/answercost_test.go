@@ -152,7 +152,7 @@ func newHostWithGrants(t testing.TB, n int) (*serving, broker.Stem) {
 }
 
 // However many grants are live, an answer to sudo reads those of its caller, and an answer to sshd reads a few.
-func TestAnswerReadsFewGrants(t *testing.T) {
+func TestSudoAndLoginChecksDoNotScanAllGrants(t *testing.T) {
 	t.Parallel()
 	s, _ := newHostWithGrants(t, 100)
 	if n := len(s.openGrants.forSudo("alice", hosttest.AliceUID)); n != 1 {

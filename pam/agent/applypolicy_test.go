@@ -29,7 +29,7 @@ func (c endsOnWait) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-func TestSavedPolicyIsAppliedUntilThatSucceeds(t *testing.T) {
+func TestApplyingSavedPolicyIsRetriedUntilItSucceeds(t *testing.T) {
 	h := newManualHost(t, nil)
 	for _, c := range []struct {
 		when           string
@@ -71,7 +71,7 @@ func TestSavedPolicyIsAppliedUntilThatSucceeds(t *testing.T) {
 	}
 }
 
-func TestFailureIsReportedOnlyForTheCurrentRevision(t *testing.T) {
+func TestPolicyApplyFailureIsReportedOnlyForCurrentRevision(t *testing.T) {
 	h := newManualHost(t, nil)
 	next := changeDBAdmin(h.d, withGroup).Proofs()[1]
 	h.config.ApplyPolicy = func(context.Context) error {
@@ -87,7 +87,7 @@ func TestFailureIsReportedOnlyForTheCurrentRevision(t *testing.T) {
 	}
 }
 
-func TestReloadedRevisionIsApplied(t *testing.T) {
+func TestPolicyRevisionReloadedFromDiskIsApplied(t *testing.T) {
 	h := newManualHost(t, nil)
 	select {
 	case <-h.ledger.PolicyChanged():
@@ -99,7 +99,7 @@ func TestReloadedRevisionIsApplied(t *testing.T) {
 	}
 }
 
-func TestSteadyRevisionsHideNoFailure(t *testing.T) {
+func TestPolicyApplyFailureIsReportedEvenIfRevisionsKeepArriving(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.config.ApplyPolicy = func(context.Context) error {
 		h.d.Chain = hosttest.NextRevision(h.d, func(*policy.Document) {})

@@ -19,7 +19,7 @@ import (
 )
 
 // The broker shows a block, and does not end the grant that the key approved: it lies, or it was restored.
-func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
+func TestThreat_GrantApprovedByBlockedKeyAllowsNoNewSessions(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -70,7 +70,7 @@ func (a *testAgent) block(d *brokertest.Deployment, of statement.Person) {
 	}
 }
 
-func TestGrantOfABlockedKeyDoesNotHoldUpSudoUnderAnother(t *testing.T) {
+func TestSudoStillWorksUnderOtherGrantWhenOneApproverKeyIsBlocked(t *testing.T) {
 	x := newGrantHost(t, nil)
 	root := x.deployment.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol")
 	x.takeGrants(root)
@@ -82,7 +82,7 @@ func TestGrantOfABlockedKeyDoesNotHoldUpSudoUnderAnother(t *testing.T) {
 	x.startSudoRun("alice", hosttest.AliceUID)
 }
 
-func TestExtensionApprovedByABlockedKeyProlongsNothing(t *testing.T) {
+func TestExtensionApprovedByBlockedKeyIsIgnored(t *testing.T) {
 	x := newGrantHost(t, nil)
 	x.block(x.deployment, "carol")
 	x.takeGrants(x.deployment.Extension(x.first, 600, brokertest.Key(t), nil, "carol"))
@@ -91,7 +91,7 @@ func TestExtensionApprovedByABlockedKeyProlongsNothing(t *testing.T) {
 	}
 }
 
-func TestExtensionApprovedByABlockedKeyProlongsNothingOnceItsWindowHasBegun(t *testing.T) {
+func TestExtensionApprovedByBlockedKeyIsIgnoredAfterItsStartTime(t *testing.T) {
 	x := newGrantHost(t, nil)
 	x.block(x.deployment, "carol")
 	overlap := func(r *statement.Request) { r.At = r.At.Add(-300) }
@@ -103,7 +103,7 @@ func TestExtensionApprovedByABlockedKeyProlongsNothingOnceItsWindowHasBegun(t *t
 	}
 }
 
-func TestGrantOfABlockedKeyGivesNoGroups(t *testing.T) {
+func TestBlockingKeyRemovesUnixGroupsOfItsGrant(t *testing.T) {
 	d := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, d)
 	m.Enforce()

@@ -17,7 +17,7 @@ import (
 
 // A wall clock that is behind the newest time this host has seen starts nothing: while an agent lives, after its
 // restart, and after a reboot, when only the disk remembers. Once the clock is right, the window goes on.
-func TestClockBehindStartsNothing(t *testing.T) {
+func TestNewSessionsAreRefusedWhileClockIsSetBack(t *testing.T) {
 	toEpoch := func() time.Duration { return -time.Since(time.Unix(0, 0)) }
 	for sentence, back := range map[string]func() time.Duration{
 		"set back two minutes": func() time.Duration { return -2 * time.Minute },
@@ -74,7 +74,7 @@ func TestClockBehindStartsNothing(t *testing.T) {
 
 // An agent that restarts uses the earlier of both clocks: setting the wall clock back between two agents prolongs
 // nothing, and setting it forward ends the window.
-func TestBoottimeDeadlineSurvivesRestarts(t *testing.T) {
+func TestSettingClockBackBetweenAgentRestartsDoesNotProlongGrant(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	stem := m.StoreGrant(hosttest.DBAdminGrant("alice", "db1")(d)) // ten minutes

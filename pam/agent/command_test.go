@@ -56,7 +56,7 @@ func (h *manualHost) wantNoCommand(p *system.Peer, why string) {
 	}
 }
 
-func TestALoginUnderACommandsGrantIsToldToRunOnlyThat(t *testing.T) {
+func TestLoginUnderOneCommandGrantIsForcedToRunThatCommand(t *testing.T) {
 	h := newManualHost(t, nil)
 	for d, want := range map[*broker.Dossier]string{new(h.grantCommand("db-admin")): wire.RecordCommand, new(h.grant("alice", "db-admin", 600)): ""} {
 		open := h.loginWith("postgres", *d)
@@ -69,7 +69,7 @@ func TestALoginUnderACommandsGrantIsToldToRunOnlyThat(t *testing.T) {
 	}
 }
 
-func TestACommandIsGivenToOneProcessOnly(t *testing.T) {
+func TestApprovedCommandStartsOnlyOnceEvenAcrossAgentRestarts(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grantCommand("db-admin")
 	launcher := h.shell("postgres", d)
@@ -84,7 +84,7 @@ func TestACommandIsGivenToOneProcessOnly(t *testing.T) {
 	h.wantCommand(h.shell("postgres", h.grantCommand("db-admin")), true)
 }
 
-func TestACommandWaitsForAnAgentThatIsSlowToRestart(t *testing.T) {
+func TestApprovedCommandWaitsForSlowAgentRestart(t *testing.T) {
 	h := newManualHost(t, nil)
 	launcher := h.shell("postgres", h.grantCommand("db-admin"))
 	h.testAgent = h.m.restart(h.testAgent)
@@ -98,7 +98,7 @@ func TestACommandWaitsForAnAgentThatIsSlowToRestart(t *testing.T) {
 	})
 }
 
-func TestOneOfManySimultaneousProcessesGetsTheCommand(t *testing.T) {
+func TestOnlyOneOfConcurrentProcessesMayRunApprovedCommand(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grantCommand("db-admin")
 	first := h.shell("postgres", d)
@@ -117,7 +117,7 @@ func TestOneOfManySimultaneousProcessesGetsTheCommand(t *testing.T) {
 	}
 }
 
-func TestACommandIsNotGivenOutsideItsSessions(t *testing.T) {
+func TestApprovedCommandIsRefusedOutsideItsGrantsSessions(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grantCommand("db-admin")
 	launcher := h.shell("postgres", d)
@@ -140,7 +140,7 @@ func TestACommandIsNotGivenOutsideItsSessions(t *testing.T) {
 }
 
 // The loop has not run yet, so the session is still there.
-func TestACommandDoesNotStartAfterItsGrantHasEnded(t *testing.T) {
+func TestApprovedCommandDoesNotStartAfterGrantEnds(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grantCommand("db-admin")
 	revoked := h.shell("postgres", d)
@@ -151,7 +151,7 @@ func TestACommandDoesNotStartAfterItsGrantHasEnded(t *testing.T) {
 	h.wantNoCommand(expired, "")
 }
 
-func TestACommandDoesNotStartUnlessThatIsSaved(t *testing.T) {
+func TestApprovedCommandIsRefusedIfItsStartCannotBeSaved(t *testing.T) {
 	h := newManualHost(t, nil)
 	launcher := h.shell("postgres", h.grantCommand("db-admin"))
 	path := h.config.AgentDir.Path("commands")
@@ -161,7 +161,7 @@ func TestACommandDoesNotStartUnlessThatIsSaved(t *testing.T) {
 	h.wantCommand(launcher, true)
 }
 
-func TestOnlyTheProcessThatTookACommandGivesItsExitStatus(t *testing.T) {
+func TestOnlyProcessThatStartedCommandMayReportExitStatus(t *testing.T) {
 	h := newManualHost(t, nil)
 	launcher := h.shell("postgres", h.grantCommand("db-admin"))
 	if h.NoteExit(launcher, 0) == nil {
@@ -179,7 +179,7 @@ func TestOnlyTheProcessThatTookACommandGivesItsExitStatus(t *testing.T) {
 	}
 }
 
-func TestACommandIsRefusedWhereALoginCouldRunSomethingElse(t *testing.T) {
+func TestOneCommandLoginIsRefusedIfForcedCommandCouldBeBypassed(t *testing.T) {
 	h := newManualHost(t, nil)
 	command := h.grantCommand("db-admin")
 	shell := h.grant("alice", "db-admin", 600)
@@ -198,7 +198,7 @@ func TestACommandIsRefusedWhereALoginCouldRunSomethingElse(t *testing.T) {
 	}
 }
 
-func TestACommandIsRefusedInObserveMode(t *testing.T) {
+func TestOneCommandLoginIsRefusedInObserveMode(t *testing.T) {
 	h := newManualHost(t, nil)
 	command := h.d.Certificate(h.grantCommand("db-admin"), h.d.Keys["alice"], nil)
 	shell := h.d.Certificate(h.grant("alice", "db-admin", 600), h.d.Keys["alice"], nil)
@@ -212,7 +212,7 @@ func TestACommandIsRefusedInObserveMode(t *testing.T) {
 	}
 }
 
-func TestACommandCannotUseTheSudoOfItsHoldersOtherGrant(t *testing.T) {
+func TestOneCommandSessionCannotUseSudoFromUsersOtherGrant(t *testing.T) {
 	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
 	command := h.grantCommand("shared")
 	shared := h.grant("alice", "shared", 900)
@@ -221,7 +221,7 @@ func TestACommandCannotUseTheSudoOfItsHoldersOtherGrant(t *testing.T) {
 }
 
 // Honest brokers refuse such an extension.
-func TestAShellDoesNotExtendACommand(t *testing.T) {
+func TestShellGrantCannotExtendOneCommandGrant(t *testing.T) {
 	h := newManualHost(t, nil)
 	command := h.grantCommand("db-login")
 	h.shell("postgres", command)
@@ -230,7 +230,7 @@ func TestAShellDoesNotExtendACommand(t *testing.T) {
 }
 
 // PAM's account phase does not see the certificate, but is the last that can tell the user why a login is refused.
-func TestACommandIsCheckedInTheAccountPhaseUnlessTheLoginMayBeAShell(t *testing.T) {
+func TestOneCommandLoginIsRefusedEarlyEnoughForPAMToTellTheUserWhy(t *testing.T) {
 	h := newManualHost(t, nil)
 	login := &wire.Account{Service: "sshd", User: "postgres"}
 	want := func(record string) {

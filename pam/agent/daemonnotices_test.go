@@ -12,7 +12,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestADaemonThatSurvivedItsGrantIsNotCalledStopped(t *testing.T) {
+func TestDaemonThatSurvivedGrantEndIsNotReportedAsStopped(t *testing.T) {
 	zombie := exec.Command("true")
 	if err := zombie.Start(); err != nil {
 		t.Fatal(err)

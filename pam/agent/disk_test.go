@@ -135,7 +135,7 @@ func (m *diskMachine) hasFinding(id finding.ID) bool {
 	return slices.ContainsFunc(m.agent.OwnFindings(), func(f finding.Finding) bool { return f.ID == id && f.Next != "" })
 }
 
-func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
+func TestGrantsActivateAndEndDespiteFailingDisk(t *testing.T) {
 	onFailingDisks(t, func(t *testing.T, m *diskMachine, failure diskFailure) {
 		agentDir := m.agent.config.AgentDir
 		reserve := m.agent.config.AgentDir.ReservedBytes()
@@ -177,7 +177,7 @@ func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
 	})
 }
 
-func TestRestartingTheAgentUndoesNothingThatTheDiskMissed(t *testing.T) {
+func TestAgentRestartKeepsChangesThatCouldNotBeWrittenToDisk(t *testing.T) {
 	onFailingDisks(t, func(t *testing.T, m *diskMachine, failure diskFailure) {
 		failure.begin(m)
 		m.revoke()
@@ -231,7 +231,7 @@ func TestAPolicyThatIsStillBeingSavedRaisesNoFinding(t *testing.T) {
 	}
 }
 
-func TestAHostThatMayHaveLostARevocationWaitsForABroker(t *testing.T) {
+func TestHostThatMayHaveLostARevocationAllowsNothingUntilItSyncs(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -256,7 +256,7 @@ func TestAHostThatMayHaveLostARevocationWaitsForABroker(t *testing.T) {
 }
 
 // The brokers may have lost their power too.
-func TestGrantsWorkAfterAPowerCutWithoutABroker(t *testing.T) {
+func TestGrantsStillWorkAfterAPowerCutEvenIfNoBrokerIsReachable(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -268,7 +268,7 @@ func TestGrantsWorkAfterAPowerCutWithoutABroker(t *testing.T) {
 }
 
 // Such a boot leaves nothing on the disk, not even the mark that an agent ran.
-func TestAHostThatBootsWithAReadOnlyDiskOpensGrantsOnceItHasTheList(t *testing.T) {
+func TestHostBootedReadOnlyActivatesGrantsOnlyAfterBrokerSync(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -285,7 +285,7 @@ func TestAHostThatBootsWithAReadOnlyDiskOpensGrantsOnceItHasTheList(t *testing.T
 	m.wantStarts(m.lasting, true)
 }
 
-func TestARestartWithoutCopiesInRunWaitsForABroker(t *testing.T) {
+func TestRestartedAgentWaitsForABrokerIfItCouldNotSaveItsStateAnywhere(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -316,7 +316,7 @@ func TestARevocationOnAFullDiskSurvivesAReboot(t *testing.T) {
 	}
 }
 
-func TestReloadingFromAHungDiskEndsNoGrant(t *testing.T) {
+func TestReloadingStateWhileTheDiskHangsDoesNotEndAnyGrant(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

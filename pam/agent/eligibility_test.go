@@ -36,7 +36,7 @@ func onlyHosts(hosts ...statement.HostName) *policy.Selector { return &policy.Se
 
 // An eligibility that ends within a window ends the window at that time on the hosts that it covers: in the unit's
 // timers, in sudoers and for logins, though the certificate is valid for the whole window.
-func TestWindowEndsWithTheEligibility(t *testing.T) {
+func TestGrantEndsEarlyWhenEligibilityExpires(t *testing.T) {
 	t.Parallel()
 	const window statement.Time = 600 // until: the whole of it
 	soon := brokertest.Now() + 300
@@ -122,7 +122,7 @@ func TestWindowEndsWithTheEligibility(t *testing.T) {
 
 // A policy that gives an eligibility an end while a window runs ends the window then, also when the certificate is
 // valid for longer.
-func TestShorterEligibilitySetsNewTimers(t *testing.T) {
+func TestShortenedEligibilityMovesExpiryTimersEarlier(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) { doc.V = policy.Version })
 	m := newMachine(t, d)
 	stem := m.StoreGrant(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
@@ -162,7 +162,7 @@ func TestClockSetBackDoesNotProlongAShortenedWindow(t *testing.T) {
 }
 
 // The timers must end the sessions on time without an agent, also if nothing may start when the window becomes shorter.
-func TestGrantThatMayNotOpenGetsShorterTimers(t *testing.T) {
+func TestExpiryTimersAreShortenedEvenWhileNewSessionsAreRefused(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) { doc.V = policy.Version })
 	m := newMachine(t, d)
 	stem := m.StoreGrant(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
@@ -185,7 +185,7 @@ func TestGrantThatMayNotOpenGetsShorterTimers(t *testing.T) {
 
 // An extension continues the window as it is on this host: where an eligibility ended the first grant earlier, there is
 // a gap.
-func TestExtensionJoinsNoWindowThatEndedEarlier(t *testing.T) {
+func TestExtensionDoesNotProlongAGrantThatEndedWithTheUsersEligibility(t *testing.T) {
 	soon := brokertest.Now() + 300
 	x := newGrantHost(t, withEligibility(policy.Eligibility{Until: soon, Hosts: onlyHosts("db1")},
 		policy.Eligibility{Hosts: onlyHosts("db2")}))

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/hosttest/mounttest"
 )
 
-func TestAgentStartsWhileAClientsFileSystemHangs(t *testing.T) {
+func TestAgentStartsWhileFileSystemOfDockerBinaryHangs(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

@@ -25,7 +25,7 @@ func endReports(b *hosttest.ScriptedBroker) map[string]statement.Report {
 }
 
 // The host reports each end at once, with the number of sessions that ended, also when that is 0.
-func TestHostReportsEachEndOnce(t *testing.T) {
+func TestHostReportsEachGrantEndOnce(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()

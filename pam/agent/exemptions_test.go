@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/module/wire"
 )
 
-func TestAnExemptKeyOpensItsAccountAlone(t *testing.T) {
+func TestExemptKeyCanLogInOnlyToItsOwnAccount(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -55,7 +55,7 @@ func TestAnExemptKeyOpensItsAccountAlone(t *testing.T) {
 	}
 }
 
-func TestExemptionOfARolesAccountAppliesOnlyIfAcceptedAndOutsideGrants(t *testing.T) {
+func TestExemptingAnAccountThatARoleNamesRequiresAnAcceptedFinding(t *testing.T) {
 	h := newManualHost(t, variants{"shared": func(r *policy.Role) {
 		r.Accounts = []statement.Account{"zoe"}
 		r.SudoFrom = "zoe"
@@ -85,7 +85,7 @@ func TestExemptionOfARolesAccountAppliesOnlyIfAcceptedAndOutsideGrants(t *testin
 	h.wantRefusal(sudoOpen("postgres", "root"), shell, "do not apply under a grant")
 }
 
-func TestSudoFromOnOtherHostsDoesNotCancelAnExemption(t *testing.T) {
+func TestAccountStaysExemptIfOnlyARoleForOtherHostsAllowsSudoFromIt(t *testing.T) {
 	h := newManualHost(t, variants{"elsewhere": func(r *policy.Role) {
 		r.Hosts.Labels = map[string]string{"tier": "web"}
 		r.SudoFrom = "postgres"

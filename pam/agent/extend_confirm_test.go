@@ -12,7 +12,7 @@ import (
 )
 
 // revoke --wait succeeds on the report of the extension, so the sessions of the expired grant must be gone by then.
-func TestTheEndOfAnExtensionIsConfirmedLast(t *testing.T) {
+func TestExtensionEndIsReportedOnlyAfterOriginalGrantsSessionsEnd(t *testing.T) {
 	x := newGrantHost(t, nil)
 	second := x.extension(x.first, nil)
 	for second.Stem() > x.first.Stem() { // the loop goes by stems, and must reach the extension first

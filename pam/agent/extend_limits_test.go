@@ -16,7 +16,7 @@ import (
 )
 
 // The old certificate opens nothing after the old end: the extension has its own.
-func TestExtensionProlongsNoCertificate(t *testing.T) {
+func TestExtensionDoesNotProlongOriginalCertificate(t *testing.T) {
 	key := brokertest.Key(t)
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
@@ -44,7 +44,7 @@ func TestExtensionProlongsNoCertificate(t *testing.T) {
 
 // The policy expires within the old window. An extension that comes to the host after that could start nothing, and
 // prolongs nothing.
-func TestThreatExtensionUnderAnExpiredPolicyProlongsNothing(t *testing.T) {
+func TestThreat_ExtensionIsIgnoredAfterPolicyExpires(t *testing.T) {
 	x := newGrantHost(t, func(doc *policy.Document) { doc.Expires = brokertest.Now().Add(300) })
 	x.passSeconds(301)
 	x.takeGrants(x.extension(x.first, nil))
@@ -55,7 +55,7 @@ func TestThreatExtensionUnderAnExpiredPolicyProlongsNothing(t *testing.T) {
 
 // alice extends her grant again and again. What she started under the first goes on, also when the grants in between
 // have expired. They keep no unit.
-func TestAChainOfExtensionsKeepsNoIdleUnits(t *testing.T) {
+func TestRepeatedExtensionsLeaveNoIdleSystemdUnits(t *testing.T) {
 	x := newGrantHost(t, nil)
 	last := x.first
 	extend := func(duration statement.Seconds) {

@@ -158,7 +158,7 @@ func (x *grantHost) secondsLeftFor(person string) uint32 {
 }
 
 // Attacks, and requests that are almost an extension: the old window ends when it ends.
-func TestInvalidExtensionProlongsNothing(t *testing.T) {
+func TestInvalidExtensionDoesNotProlongGrant(t *testing.T) {
 	t.Parallel()
 	edited := func(edit func(x *grantHost, r *statement.Request)) func(*grantHost) broker.Dossier {
 		return func(x *grantHost) broker.Dossier {
@@ -214,7 +214,7 @@ func TestInvalidExtensionProlongsNothing(t *testing.T) {
 }
 
 // An approval with a later date prolongs nothing before that time, as it opens nothing.
-func TestExtensionApprovedInTheFutureWaits(t *testing.T) {
+func TestExtensionWithFutureDatedApprovalIsIgnoredUntilThatDate(t *testing.T) {
 	x := newGrantHost(t, nil)
 	second := x.extension(x.first, func(r *statement.Request) {
 		r.At = 0
@@ -237,7 +237,7 @@ func anotherRole(doc *policy.Document) {
 }
 
 // An extension that ends early ends what went on under it, and only that.
-func TestEndedExtensionLeavesTheOldEnd(t *testing.T) {
+func TestEndingExtensionEarlyRestoresOriginalExpiry(t *testing.T) {
 	t.Parallel()
 	for sentence, how := range map[string]broker.EndedHow{"revoked": broker.EndedByRevoke,
 		"returned": broker.EndedByReturn} {
@@ -312,7 +312,7 @@ func (x *grantHost) takeGrantEnd(d broker.Dossier, how broker.EndedHow) {
 
 // A third grant extends the second: what runs under the first goes on through both, also when the second lapsed long
 // ago.
-func TestChainOfExtensionsKeepsSessions(t *testing.T) {
+func TestSessionsSurviveSeveralSuccessiveExtensions(t *testing.T) {
 	x := newGrantHost(t, nil)
 	second := x.extension(x.first, nil)
 	third := x.extension(second, nil)
@@ -339,7 +339,7 @@ func TestChainOfExtensionsKeepsSessions(t *testing.T) {
 }
 
 // A revoked extension continues nothing, though the grant that extends it is live.
-func TestRevokedExtensionEndsTheChain(t *testing.T) {
+func TestRevokedExtensionStopsLaterOnesFromProlongingSessions(t *testing.T) {
 	x := newGrantHost(t, nil)
 	second := x.extension(x.first, nil)
 	third := x.extension(second, nil)
@@ -352,7 +352,7 @@ func TestRevokedExtensionEndsTheChain(t *testing.T) {
 }
 
 // However often a grant is extended, its unit has a latest end, which systemd knows from its start.
-func TestUnitHasAMaximumLife(t *testing.T) {
+func TestGrantUnitHasMaximumLifetimeDespiteExtensions(t *testing.T) {
 	const week = policy.MaxWindow
 	d := brokertest.New(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
@@ -440,7 +440,7 @@ func (x *grantHost) must(err error) {
 }
 
 // A host whose granting has stopped prolongs nothing that it did not prolong before.
-func TestHaltedHostProlongsNothing(t *testing.T) {
+func TestHostThatHasStoppedGrantingIgnoresNewExtensions(t *testing.T) {
 	for sentence, after := range map[string]bool{"stopped before the extension came": false, "stopped after it": true} {
 		t.Run(sentence, func(t *testing.T) {
 			x := newGrantHost(t, nil)
@@ -458,7 +458,7 @@ func TestHaltedHostProlongsNothing(t *testing.T) {
 
 // A run that belongs to two grants ends with the first of them to end. When that is no longer the one in whose unit it
 // lives, it moves: so it ends in time without an agent.
-func TestSessionMovesToTheGrantThatEndsFirst(t *testing.T) {
+func TestSessionUnderTwoGrantsMovesToWhicheverEndsFirst(t *testing.T) {
 	x := newGrantHost(t, nil)
 	other := x.deployment.Dossier("alice", "root", "db1", 900, brokertest.Key(t), "bob", "carol")
 	x.takeGrants(other)

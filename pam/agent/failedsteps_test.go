@@ -20,7 +20,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestTimersDoNotMoveUntilTheExtensionAndItsSessionsAreInPlace(t *testing.T) {
+func TestExpiryTimersAreNotExtendedUntilSessionsAreInTheRightUnit(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-admin", 600)
 	root := h.grant("alice", "root", 900)
@@ -31,7 +31,7 @@ func TestTimersDoNotMoveUntilTheExtensionAndItsSessionsAreInPlace(t *testing.T) 
 	h.wantTimers(first, first)
 }
 
-func TestExpiredGrantWhoseRulesStayDoesNotContinueUnderItsExtension(t *testing.T) {
+func TestExpiredGrantIsNotExtendedFurtherIfSudoRuleRemovalFails(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-admin", 600)
 	h.shell("postgres", first)
@@ -50,7 +50,7 @@ func TestExpiredGrantWhoseRulesStayDoesNotContinueUnderItsExtension(t *testing.T
 	h.m.WantPresent(first.Stem(), false)
 }
 
-func TestWithholdingIsRepeatedUntilTheRulesAreGone(t *testing.T) {
+func TestSuspendingGrantIsRetriedUntilItsSudoRulesAreRemoved(t *testing.T) {
 	h := newManualHost(t, variants{"careful": func(r *policy.Role) { r.OnFinding = policy.OnFindingWithhold }})
 	d := h.grant("alice", "careful", 600)
 	repair := h.occupy(h.sudoersPath(d.Stem()))
@@ -63,7 +63,7 @@ func TestWithholdingIsRepeatedUntilTheRulesAreGone(t *testing.T) {
 	}
 }
 
-func TestRevisionIsRepeatedUntilAGroupIsTakenBack(t *testing.T) {
+func TestGroupRemovalAfterPolicyChangeIsRetriedUntilItSucceeds(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.reviseDBAdmin(func(r *policy.Role) {
 		r.Sudo = nil
@@ -79,7 +79,7 @@ func TestRevisionIsRepeatedUntilAGroupIsTakenBack(t *testing.T) {
 	h.m.wantMembers("once it can be removed", "alice:www")
 }
 
-func TestAgentDoesNotStartWithoutKnowingWhichUnitsExist(t *testing.T) {
+func TestAgentFailsToStartIfItCannotListGrantUnits(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.must(h.Close())
 	h.m.Units.Group += "/missing"
@@ -89,7 +89,7 @@ func TestAgentDoesNotStartWithoutKnowingWhichUnitsExist(t *testing.T) {
 	h.m.Units.Group = filepath.Dir(h.m.Units.Group)
 }
 
-func TestWindowThatRanOutOnTheBootClockDoesNotOpenAgain(t *testing.T) {
+func TestGrantThatExpiredByUptimeIsNotReactivated(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := hosttest.DBAdminGrant("alice", "db1")(h.d)
 	h.m.Clock.Stop()
@@ -102,7 +102,7 @@ func TestWindowThatRanOutOnTheBootClockDoesNotOpenAgain(t *testing.T) {
 	}
 }
 
-func TestNextAgentTakesBackTheGroupsThatItMayNotGive(t *testing.T) {
+func TestRestartedAgentRemovesGroupsIfApproverWasBlocked(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	h.grant("alice", "www", 600)
 	h.block(h.d, "bob")
@@ -120,7 +120,7 @@ func TestRevokedGrantDoesNotContinueUnderItsExtension(t *testing.T) {
 	h.m.WantPresent(first.Stem(), false)
 }
 
-func TestAgentDoesNotStartIfItCannotEndWhatItFinds(t *testing.T) {
+func TestAgentFailsToStartIfItCannotCleanUpLeftoverGrants(t *testing.T) {
 	for _, paths := range [][]string{
 		{"run/leave.sh"},
 		{"run/open/" + string(stemForTests) + ".json"},
@@ -138,14 +138,14 @@ func TestAgentDoesNotStartIfItCannotEndWhatItFinds(t *testing.T) {
 	}
 }
 
-func TestStrayFileAmongTheMembersIsNotTakenForAGrant(t *testing.T) {
+func TestStrayFileInGroupMembersDirIsNotMistakenForGrant(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.occupy(filepath.Join(h.config.RunDir, groups.MembersDir, "erin", "logs"))
 	h.m.restart(h.testAgent)
 	h.wantLogged("cleaning up a grant", 0)
 }
 
-func TestExtensionWithADamagedWindowFileIsIgnored(t *testing.T) {
+func TestExtensionWithCorruptStateFileIsIgnored(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.d.Dossier("alice", "db-login", "db1", 600, h.d.Keys["alice"], "bob")
 	second := h.d.Extension(first, 600, h.d.Keys["alice"], nil, "bob")
@@ -157,7 +157,7 @@ func TestExtensionWithADamagedWindowFileIsIgnored(t *testing.T) {
 	}
 }
 
-func TestTimersDoNotMoveWhileTheExtensionCannotBeSaved(t *testing.T) {
+func TestExpiryTimersAreNotExtendedIfExtensionCannotBeSaved(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-login", 600)
 	second := h.d.Extension(first, 600, h.d.Keys["alice"], nil, "bob")
@@ -179,7 +179,7 @@ func TestTimersDoNotMoveWhileTheExtensionCannotBeSaved(t *testing.T) {
 	}
 }
 
-func TestTimersDoNotMoveWhenAMovedSessionCannotBeSaved(t *testing.T) {
+func TestExpiryTimersAreNotExtendedIfASessionsStateCannotBeSaved(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-admin", 600)
 	root := h.grant("alice", "root", 900)
@@ -189,7 +189,7 @@ func TestTimersDoNotMoveWhenAMovedSessionCannotBeSaved(t *testing.T) {
 	h.wantTimers(first, first)
 }
 
-func TestRevokedExtensionGivesNoTimeWhileSystemdFails(t *testing.T) {
+func TestRevokedExtensionAddsNoSessionTimeEvenIfSystemdFails(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-login", 600)
 	h.revoke(h.extend(first, 600))
@@ -200,7 +200,7 @@ func TestRevokedExtensionGivesNoTimeWhileSystemdFails(t *testing.T) {
 	}
 }
 
-func TestHandoverToAnExtensionIsRepeatedUntilItSucceeds(t *testing.T) {
+func TestHandoverFromGrantToExtensionIsRetriedUntilItSucceeds(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	first := h.grant("alice", "www", 600)
 	second := h.extend(first, 600)
@@ -227,7 +227,7 @@ func TestHandoverToAnExtensionIsRepeatedUntilItSucceeds(t *testing.T) {
 	want("at the extension's end", false, false)
 }
 
-func TestNextAgentKeepsNoGrantAtItsEndOrWithADamagedWindowFile(t *testing.T) {
+func TestRestartedAgentDropsGrantThatExpiredOrHasCorruptStateFile(t *testing.T) {
 	h := newManualHost(t, nil)
 	alone := h.grant("alice", "db-login", 300)
 	first := h.grant("alice", "db-login", 600)
@@ -243,7 +243,7 @@ func TestNextAgentKeepsNoGrantAtItsEndOrWithADamagedWindowFile(t *testing.T) {
 	}
 }
 
-func TestSessionMovesOnlyBetweenGrantsThatContinue(t *testing.T) {
+func TestSessionMovesOnlyBetweenUnitsOfStillActiveGrants(t *testing.T) {
 	h := newManualHost(t, nil)
 	long := h.grant("alice", "db-login", 900).Stem()
 	short := h.grant("alice", "db-login", 600)
@@ -265,7 +265,7 @@ func TestSessionMovesOnlyBetweenGrantsThatContinue(t *testing.T) {
 	want("the other is revoked", long, short.Stem(), long)
 }
 
-func TestHaltedHostRepeatsTheCorrectionOfItsTimers(t *testing.T) {
+func TestHostRetriesShorteningExpiryTimersEvenAfterItStopsGranting(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-login", 600)
 	second := h.extend(first, 600)
@@ -286,7 +286,7 @@ func TestHaltedHostRepeatsTheCorrectionOfItsTimers(t *testing.T) {
 	h.wantTimers(first, first)
 }
 
-func TestCorrectingTimersLeavesNoRulesOfALongerWindow(t *testing.T) {
+func TestShorteningExpiryTimersRemovesOutdatedSudoRules(t *testing.T) {
 	h := newManualHost(t, nil)
 	for name, c := range map[string]struct {
 		change           func(w *window, g *broker.Grant)
@@ -322,7 +322,7 @@ func TestCorrectingTimersLeavesNoRulesOfALongerWindow(t *testing.T) {
 	}
 }
 
-func TestTimersOfAShorterWindowAreSetThoughItCannotOpenAgain(t *testing.T) {
+func TestShortenedGrantGetsNewTimersEvenIfReactivationFails(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	h.must(os.RemoveAll(filepath.Dir(h.windowFilePath(d.Stem()))))

@@ -21,7 +21,7 @@ import (
 
 // The module asks the agent whenever the state directory is not plainly absent. An agent that took a disk error for
 // "observing" would allow everybody.
-func TestHostWithUnreadableStateStillRefuses(t *testing.T) {
+func TestAgentFailsClosedIfStateDirectoryIsUnreadable(t *testing.T) {
 	for sentence, damage := range map[string]func(state string) error{
 		"a file stands on the way to it": func(state string) error {
 			return errors.Join(os.RemoveAll(filepath.Dir(state)), os.WriteFile(filepath.Dir(state), nil, 0o600))
@@ -45,7 +45,7 @@ func TestHostWithUnreadableStateStillRefuses(t *testing.T) {
 // The agent is dead when the window ends, and the timers end the grant. Then somebody sets the clock back into the
 // window (no further than MaxBehind allows: the newest time on disk is as old as the agent's death) and starts the
 // agent again.
-func TestClockSetBackAfterTheEndReopensNothing(t *testing.T) {
+func TestSettingClockBackDoesNotReactivateExpiredGrant(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	stem := m.StoreGrant(hosttest.DBAdminGrant("alice", "db1")(d))
@@ -79,7 +79,7 @@ func TestClockSetBackAfterTheEndReopensNothing(t *testing.T) {
 
 // A sudo run under two grants lives in the unit of one of them. The agent is killed, starts again, and cannot open the
 // grants again. The run goes on, stays known, and ends at once with the other grant.
-func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
+func TestSessionUnderTwoGrantsEndsWithEitherEvenAfterAnAgentRestart(t *testing.T) {
 	revoke := func(t *testing.T, a *testAgent, d broker.Dossier) {
 		if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
@@ -147,7 +147,7 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 }
 
 // The agent is killed between starting a run and recording its grants: so nobody could end the run with them.
-func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
+func TestRestartedAgentKillsSudoRunWithoutSavedState(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	a, stem, cgroup := m.startWithGrant(d)
@@ -175,7 +175,7 @@ func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
 
 // One of two grants is revoked between the look at the caller's grants and the move into the other's unit. A run that
 // started all the same would belong to a grant that has ended already, and would not end with it.
-func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
+func TestSudoRunIsRefusedIfGrantIsRevokedWhileItStarts(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -210,7 +210,7 @@ func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 
 // A full disk keeps ends, also for an agent that starts after a kill. Somebody who may write where the state directory lies fills
 // the disk, is revoked, and waits for the agent to start again with no broker in reach.
-func TestEndIsStoredOnAFullDisk(t *testing.T) {
+func TestRevocationIsPersistedOnFullDisk(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	small := filepath.Join(m.Dir, "small")

@@ -38,7 +38,7 @@ func withholdOnFinding(names ...statement.RoleName) func(*policy.Document) {
 
 // A finding ends nothing and blocks nothing, except the part of grants that would give more than they say because of
 // it. What runs goes on in every case, and everything starts again once the finding is gone.
-func TestFindingWithholdsItsPartOfGrants(t *testing.T) {
+func TestFindingBlocksOnlyAffectedKindOfAccessAndKeepsSessions(t *testing.T) {
 	type starts struct{ login, sudo, root, rules bool }
 	all := starts{true, true, true, true}
 	for sentence, c := range map[string]struct {
@@ -103,7 +103,7 @@ func TestFindingWithholdsItsPartOfGrants(t *testing.T) {
 // Where a role asks for it, a way past the grants ends everything of its grants but the record of the window. Once the
 // way is closed, the same grant opens again, and its window is no longer than before, whatever somebody did to the
 // clock meanwhile.
-func TestRoleThatWithholdsOnFindingsEnds(t *testing.T) {
+func TestRoleCanRequireItsGrantsToBeSuspendedWhileTheHostHasABypass(t *testing.T) {
 	for sentence, meanwhile := range map[string]struct {
 		wall, boot time.Duration
 		open       bool
@@ -143,7 +143,7 @@ func TestRoleThatWithholdsOnFindingsEnds(t *testing.T) {
 
 // Attack: what runs as an extension goes on while there is a way past the grants. It must end, and must not come back
 // when the way is closed; the extension does.
-func TestThreatFindingEndsExtendedSessions(t *testing.T) {
+func TestThreat_FindingThatSuspendsAGrantAlsoEndsItsExtendedSessions(t *testing.T) {
 	for sentence, find := range map[string]func(x *grantHost){
 		"found after the old end": func(x *grantHost) {
 			x.passSeconds(700)
@@ -212,7 +212,7 @@ func TestFindingsSurviveARestart(t *testing.T) {
 
 // An agent of 0.1.0 withheld everything while it had a finding, and wrote no kind: the next agent lets nothing start
 // before its own first look.
-func TestFindingsOfAnOlderAgentWithholdEverything(t *testing.T) {
+func TestFindingsSavedByOlderAgentBlockAllAccessUntilRechecked(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.Enforce()
 	a := m.startAgent()

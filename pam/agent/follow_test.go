@@ -28,7 +28,7 @@ func (m *machine) serveWithBroker(b *hosttest.ScriptedBroker) *serving {
 	return m.serve()
 }
 
-func TestStreamOpensAndRevokesGrants(t *testing.T) {
+func TestAgentActivatesAndRevokesGrantsFromBrokerStream(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -76,7 +76,7 @@ func TestStreamOpensAndRevokesGrants(t *testing.T) {
 	}
 }
 
-func TestReportsWaitForABroker(t *testing.T) {
+func TestReportsAreQueuedUntilBrokerAcceptsThem(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
@@ -95,7 +95,7 @@ func TestReportsWaitForABroker(t *testing.T) {
 }
 
 // A hostile broker may send anything: none of it may open anything or stop the agent, and all of it is logged.
-func TestFramesOfACompromisedBroker(t *testing.T) {
+func TestCompromisedBrokerCannotGrantAccessOrCrashTheAgent(t *testing.T) {
 	t.Parallel()
 	for sentence, c := range map[string]struct {
 		say  func(deployment *brokertest.Deployment, b *hosttest.ScriptedBroker)
@@ -156,7 +156,7 @@ func proofOf(p statement.Proof) *statement.Proof { return &p }
 
 // The agent follows a broker over TLS. A beat with a forked record does not count as contact, and the agent's reports
 // carry the checkpoint that it knows.
-func TestForkedBrokersBeatIsNoContact(t *testing.T) {
+func TestHeartbeatWithForkedAuditLogDoesNotCountAsBrokerContact(t *testing.T) {
 	t.Parallel()
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
@@ -194,7 +194,7 @@ func TestForkedBrokersBeatIsNoContact(t *testing.T) {
 }
 
 // Alice works under a grant when the host learns that the brokers were restored.
-func TestRestoreEndsEverySession(t *testing.T) {
+func TestBrokerRestoreEndsEverySessionOnHost(t *testing.T) {
 	t.Parallel()
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
@@ -243,7 +243,7 @@ func TestRestoreEndsEverySession(t *testing.T) {
 
 // Alice works under a grant when the host learns that it was removed. Whatever hostile broker shows it anything
 // afterwards, this agent and the next open nothing, and go on refusing.
-func TestThreatRemovedHostStartsNothing(t *testing.T) {
+func TestThreat_RemovedHostEndsSessionsAndRefusesAllGrants(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
 	m.Enforce()

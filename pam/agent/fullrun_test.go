@@ -23,7 +23,7 @@ import (
 
 // Grants open and sessions are saved while /run has neither space nor inodes. Once the reserve is used up too, or /run
 // is read-only, the host says so before any grant has failed.
-func TestGrantsOpenWhileRunIsFull(t *testing.T) {
+func TestGrantsActivateWhileRunDirectoryIsFull(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

@@ -25,7 +25,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestGrantOpensAtFromAndEndsAtUntil(t *testing.T) {
+func TestGrantIsActiveOnlyBetweenItsStartAndEndTimes(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	stem := m.StoreGrant(laterGrant(d)) // from in 300 s, for 600 s
@@ -50,7 +50,7 @@ func TestGrantOpensAtFromAndEndsAtUntil(t *testing.T) {
 }
 
 // Everything that ends the window is set up before the one thing that begins it; when a step fails, nothing begins.
-func TestNothingStartsWithoutTimers(t *testing.T) {
+func TestGrantIsNotActivatedIfExpiryTimersCannotBeSet(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Units.OpenError = context.DeadlineExceeded
@@ -134,7 +134,7 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 	}
 }
 
-func TestPolicyThatTakesEligibilityEndsTheGrantForGood(t *testing.T) {
+func TestRemovingEligibilityEndsGrantPermanently(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	stem := m.StoreGrant(hosttest.DBAdminGrant("alice", "db1")(d))
@@ -159,7 +159,7 @@ func TestPolicyThatTakesEligibilityEndsTheGrantForGood(t *testing.T) {
 }
 
 // A statement made under a policy that this host has not seen waits for that policy, and opens then.
-func TestDossierOfANewerPolicyWaitsForIt(t *testing.T) {
+func TestGrantUnderNewerPolicyActivatesOnceThatRevisionArrives(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	two := hosttest.NextRevision(d, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
@@ -176,7 +176,7 @@ func TestDossierOfANewerPolicyWaitsForIt(t *testing.T) {
 }
 
 // An approver shortens a window that is open already: the timers are set to the earlier end.
-func TestEarlierEndSetsNewTimers(t *testing.T) {
+func TestShorteningActiveGrantMovesExpiryTimersEarlier(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	d := hosttest.DBAdminGrant("alice", "db1")(deployment)
@@ -204,7 +204,7 @@ func TestEarlierEndSetsNewTimers(t *testing.T) {
 	}
 }
 
-func TestEndedDossierShownAgainOpensNothing(t *testing.T) {
+func TestReplayedProofDoesNotReactivateEndedGrant(t *testing.T) {
 	for sentence, end := range map[string]func(a *testAgent, d broker.Dossier) error{
 		"ended by the stream": func(a *testAgent, d broker.Dossier) error {
 			return a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "return", At: brokertest.Now()})
@@ -252,7 +252,7 @@ func TestEndedDossierShownAgainOpensNothing(t *testing.T) {
 
 // The loop looks at most once a second at dossiers that it will not open, and calls Beat at most once a second. A loop
 // without a pause once flooded PID 1 with these calls, and nobody could log in meanwhile.
-func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
+func TestUnusableGrantsDoNotMakeAgentBusyLoop(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	elsewhere := func() broker.Dossier { return hosttest.DBAdminGrant("alice", "db2")(deployment) }
 	refused := func() broker.Dossier {
@@ -296,7 +296,7 @@ func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 }
 
 // A grant that a broker's whole list leaves out ended while this host followed no broker.
-func TestUnlistedGrantIsEnded(t *testing.T) {
+func TestGrantMissingFromBrokersFullListIsEnded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	kept := hosttest.DBAdminGrant("alice", "db1")(d)
@@ -343,7 +343,7 @@ func (u *slowUnits) Open(ctx context.Context, w expiry.Window) (system.Cgroup, e
 
 // An agent that starts again, or a host whose findings were repaired, has many grants to open. A grant that is revoked
 // meanwhile ends before all of them are open.
-func TestEndIsHandledBetweenOpenings(t *testing.T) {
+func TestRevocationDoesNotWaitForPendingGrantActivations(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -373,7 +373,7 @@ func TestEndIsHandledBetweenOpenings(t *testing.T) {
 }
 
 // A login that waits for its grant to open waits for a whole round of the loop.
-func TestInterruptedRoundDoesNotCount(t *testing.T) {
+func TestInterruptedPassOfTheMainLoopIsNotCountedAsComplete(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -393,7 +393,7 @@ func TestInterruptedRoundDoesNotCount(t *testing.T) {
 }
 
 // An idle loop sleeps for long. awaitRound wakes it each time, and returns when its context ends.
-func TestAwaitRoundWakesTheLoop(t *testing.T) {
+func TestIdleMainLoopWakesUpWhenACallerWaitsForIt(t *testing.T) {
 	s := newMachine(t, brokertest.New(t, nil)).serve()
 	done := make(chan struct{})
 	go func() {
@@ -416,7 +416,7 @@ func TestAwaitRoundWakesTheLoop(t *testing.T) {
 }
 
 // A window that begins later does not hide, as the reason of a refusal, that another one is being opened.
-func TestRefusalSaysThatAGrantIsBeingOpened(t *testing.T) {
+func TestRefusalMentionsAGrantBeingActivatedRatherThanOneThatStartsLater(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -431,7 +431,7 @@ func TestRefusalSaysThatAGrantIsBeingOpened(t *testing.T) {
 
 // A login under an open grant does not wait for other grants that are being opened, also when the few that are checked
 // first allow nothing.
-func TestLoginWaitsForNoOtherGrant(t *testing.T) {
+func TestLoginDoesNotWaitForOtherGrantsToActivate(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()

@@ -66,7 +66,7 @@ func (m *machine) wantMembers(when string, want ...string) {
 	}
 }
 
-func TestGroupLastsAsLongAsItsGrant(t *testing.T) {
+func TestGroupMembershipLastsAsLongAsItsGrant(t *testing.T) {
 	t.Parallel()
 	d := newDeploymentWithGroups(t, nil, "logs", "www")
 	m := newMachine(t, d)
@@ -124,7 +124,7 @@ func (m *machine) restart(a *testAgent) *testAgent {
 
 // A grant's membership record is removed while the host has had no contact with a broker for longer than the role
 // allows.
-func TestAStaleHostGivesNoGroups(t *testing.T) {
+func TestHostRemovesGrantedGroupsWhenOfflineLongerThanTheRoleAllows(t *testing.T) {
 	d := newDeploymentWithGroups(t, func(r *policy.Role) {
 		r.Offline = policy.Offline{Mode: policy.OfflineGrace, Grace: 60}
 	}, "www")
@@ -144,7 +144,7 @@ func TestAStaleHostGivesNoGroups(t *testing.T) {
 
 // Two grants give one group: the record is removed with the last of them, whichever ends first, and whether the agent
 // or a timer ends it.
-func TestGroupEndsWithTheLastOfItsGrants(t *testing.T) {
+func TestGroupMembershipEndsWithLastGrantThatGivesIt(t *testing.T) {
 	deployment := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -225,7 +225,7 @@ func TestRefusedGroupIsLoggedWithItsReason(t *testing.T) {
 
 // A link in the place of a membership record is replaced by the agent's own file, and the file behind the link stays as
 // it is.
-func TestExistingRecordIsReplaced(t *testing.T) {
+func TestSymlinkAtMembershipFileIsReplacedNotFollowed(t *testing.T) {
 	d := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, d)
 	m.Enforce()
@@ -267,7 +267,7 @@ func TestLeftoverMembershipsAreRemoved(t *testing.T) {
 }
 
 // The timers' commands kill every process with the group by the grant, wherever it lives, and no other process.
-func TestTimersKillProcessesWithTheGroup(t *testing.T) {
+func TestExpiryTimersKillOnlyProcessesHoldingGrantedGroup(t *testing.T) {
 	deployment := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -308,7 +308,7 @@ func TestTimersKillProcessesWithTheGroup(t *testing.T) {
 	}
 }
 
-func TestLateLoginWithAGroupIsKilled(t *testing.T) {
+func TestProcessHoldingGrantedGroupOutsideGrantUnitIsKilled(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	h.grant("alice", "www", 600)
 	late := exec.Command("sleep", "600")
@@ -322,7 +322,7 @@ func TestLateLoginWithAGroupIsKilled(t *testing.T) {
 	}
 }
 
-func TestPauseAfterAFailureDelaysJoiningButNotLeaving(t *testing.T) {
+func TestRetryBackoffDelaysAddingGroupMembersButNotRemovingThem(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	id := h.m.NameService().ID
 	script, err := os.ReadFile(id)
@@ -342,7 +342,7 @@ func TestPauseAfterAFailureDelaysJoiningButNotLeaving(t *testing.T) {
 	h.m.wantMembers("in observe mode")
 }
 
-func TestGroupsOfAGrantAreKnownFromEitherOfItsFiles(t *testing.T) {
+func TestGroupsOfAGrantCanBeRecoveredFromEitherOfItsTwoFiles(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	d := h.grant("alice", "www", 600)
 	w := h.windows.find(d.Stem())

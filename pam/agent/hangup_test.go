@@ -81,7 +81,7 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 }
 
 // Sessions get SIGHUP before their window ends, so that the timers need not kill a shell that would have exited.
-func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
+func TestSessionsGetSIGHUPBeforeExpiryTimersKillThem(t *testing.T) {
 	t.Parallel()
 	x := newGrantHost(t, nil)
 	cgroup, _ := x.cgroupOf(x.first.Stem())
@@ -120,7 +120,7 @@ func (x *grantHost) wantEnded(sessions int) {
 
 // A session that belongs to several grants is terminated step by step when any of them ends, also in another grant's
 // unit. Sessions that do not belong to the ended grant get no line and no signal.
-func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
+func TestOnlySessionsOfEndedGrantAreSignalled(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -147,7 +147,7 @@ func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 }
 
 // Many grants that end at one moment terminate their sessions at the same time, and no end waits for another.
-func TestTerminationsRunSideBySide(t *testing.T) {
+func TestSessionsOfManyEndingGrantsAreTerminatedConcurrently(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()

@@ -75,7 +75,7 @@ func claiming(m *machine, corp *brokertest.Provider, account string) broker.Doss
 	return hosttest.DBAdminGrant("zoe@corp", "db1")(d)
 }
 
-func TestClaimedAccountCountsOnlyIfItsUIDIsNobodyElses(t *testing.T) {
+func TestSSOAccountNameIsAcceptedOnlyIfItsUIDBelongsToNobodyElse(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
 	a := m.startAgent()
 	for claimed, want := range map[string]statement.Account{"zoe": "zoe", "Zoe": "zoe", "zoe@corp.example": "zoe",
@@ -102,7 +102,7 @@ func TestClaimedAccountCountsOnlyIfItsUIDIsNobodyElses(t *testing.T) {
 	}
 }
 
-func TestDirectoryThatHangsDelaysOnlyWhatGoesToTheOwnAccount(t *testing.T) {
+func TestHungNameServiceDelaysOnlyAccessTiedToUsersOwnAccount(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
 	hung := filepath.Join(m.Dir, "hung")
 	down := filepath.Join(m.Dir, "down")
@@ -137,7 +137,7 @@ func TestDirectoryThatHangsDelaysOnlyWhatGoesToTheOwnAccount(t *testing.T) {
 	}
 }
 
-func TestRevisionThatGivesARoleTheClaimedUIDTakesTheAccount(t *testing.T) {
+func TestSSOUserLosesAccountWhenPolicyGivesItsUIDToRole(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
 	stem := m.StoreGrant(claiming(m, corp, "dba"))
 	s := m.serve()
@@ -153,7 +153,7 @@ func TestRevisionThatGivesARoleTheClaimedUIDTakesTheAccount(t *testing.T) {
 	wait.For(t, "the rules gone", func() bool { hasUnit, hasRules, _ := m.Present(stem); return hasUnit && !hasRules })
 }
 
-func TestRemovedRulesDoNotGrowWithTheDirectory(t *testing.T) {
+func TestHistoryOfRemovedSudoRulesStaysBounded(t *testing.T) {
 	var removed removedRules
 	rules := []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}
 	for i := range maxRemovedAccounts + 100 {
@@ -169,7 +169,7 @@ func TestRemovedRulesDoNotGrowWithTheDirectory(t *testing.T) {
 	}
 }
 
-func TestClaimIsRefusedForTheNameOfAnAccountThatDoesNotExistYet(t *testing.T) {
+func TestSSOUserCannotClaimNameOfRoleAccountNotYetCreated(t *testing.T) {
 	m, _ := newDirectoryMachine(t)
 	a := m.startAgent()
 	for _, taken := range []statement.Account{"ZOE@corp.example", "ZOE"} { // as claimed, and as the directory spells it
@@ -186,7 +186,7 @@ func TestClaimIsRefusedForTheNameOfAnAccountThatDoesNotExistYet(t *testing.T) {
 	}
 }
 
-func TestClaimIsCheckedAgainAfterAPauseAndNeverTakesAnExemptAccount(t *testing.T) {
+func TestSSOUserLosesTheirAccountIfItLaterBecomesExempt(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
 	stem := m.StoreGrant(claiming(m, corp, "zoe"))
 	a := m.startAgent()
@@ -201,7 +201,7 @@ func TestClaimIsCheckedAgainAfterAPauseAndNeverTakesAnExemptAccount(t *testing.T
 	}
 }
 
-func TestGrantWaitsOnlyBrieflyForTheCheckOfItsClaim(t *testing.T) {
+func TestGrantActivationWaitsOnlyBrieflyForSSOAccountCheck(t *testing.T) {
 	claim := &broker.Grant{OwnAccount: policy.OwnAccountOpen}
 	member := groups.Membership{Groups: []groups.Group{{Name: "www"}}}
 	for name, c := range map[string]struct {
@@ -221,7 +221,7 @@ func TestGrantWaitsOnlyBrieflyForTheCheckOfItsClaim(t *testing.T) {
 }
 
 // The check of a claim may create the account.
-func TestClaimIsCheckedOnlyOnItsHostAndShortlyBeforeItsWindow(t *testing.T) {
+func TestSSOUsersAccountIsCheckedOnlyShortlyBeforeTheirGrantStarts(t *testing.T) {
 	h := newManualHost(t, variants{"create": func(r *policy.Role) { r.OwnAccount = policy.OwnAccountCreate }})
 	h.m.WriteFile(h.m.NameService().Getent, directory, 0o755)
 	now := h.grant("erin", "create", 1800) // her account is missing, and this agent can make none
@@ -244,7 +244,7 @@ func TestClaimIsCheckedOnlyOnItsHostAndShortlyBeforeItsWindow(t *testing.T) {
 	want(t.Context(), true, true, false)
 }
 
-func TestDirectoryThatIsDownTakesNoAccountAndInvalidNamesGiveNone(t *testing.T) {
+func TestSSOUserKeepsTheirAccountWhileTheNameServiceIsDown(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
 	stem := m.StoreGrant(claiming(m, corp, "zoe"))
 	a := m.startAgent()

@@ -29,7 +29,7 @@ import (
 
 // In random histories with a real broker and a flaky network, a host that has caught up honours exactly the grants that
 // are live. The stream passes through the real server, uplink, follower, ledger and agent.
-func TestHonestBrokers(t *testing.T) {
+func TestHostHonoursExactlyTheActiveGrantsDespiteAFlakyNetwork(t *testing.T) {
 	outcomes := seeded.Run(t, 30, func(c *seeded.Case) error {
 		var story []string
 		if t.Run(fmt.Sprint(c.Seed), func(t *testing.T) { newHonestHistory(t, c, &story).play() }) {

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestIndexFindsAGrantByTheUIDOfItsPresentCaller(t *testing.T) {
+func TestGrantIndexFindsGrantByCurrentUIDOfItsSudoAccount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newIndex()
 		add := func(account statement.Account, uid uint32, takes time.Duration, err error) {
@@ -49,7 +49,7 @@ func TestIndexFindsAGrantByTheUIDOfItsPresentCaller(t *testing.T) {
 	})
 }
 
-func TestIndexOffersALoginSomeGrantsButNotAll(t *testing.T) {
+func TestOnlyALimitedNumberOfGrantsIsConsideredForEachLogin(t *testing.T) {
 	x := newIndex()
 	for i := range 100 {
 		x.putLocked(broker.Stem(fmt.Sprint(i)), indexKeys{logins: []statement.Account{"postgres"}})

@@ -20,7 +20,7 @@ import (
 
 // A question takes its place among those answered at a time no longer than its caller waits, however many grants are
 // being opened. Otherwise a few logins to an account with many such grants would delay everybody's sudo.
-func TestQuestionIsAnsweredInTime(t *testing.T) {
+func TestPAMQueryIsAnsweredInTimeWhileManyGrantsActivate(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -89,7 +89,7 @@ func (u *stuckUnits) Close(ctx context.Context, stem broker.Stem) error {
 
 // A failed end is tried again after ever longer pauses: five seconds for it in each round would delay every other end
 // by five seconds.
-func TestFailedEndIsRetriedWithLongerPauses(t *testing.T) {
+func TestFailedGrantTeardownIsRetriedWithBackoff(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	stem := m.StoreGrant(hosttest.DBAdminGrant("alice", "db1")(deployment))
@@ -118,7 +118,7 @@ func TestFailedEndIsRetriedWithLongerPauses(t *testing.T) {
 }
 
 // The agent keeps a limited number of session connections; beyond them sudo asks open_session.
-func TestSessionConnectionsAreBounded(t *testing.T) {
+func TestAgentKeepsOnlyALimitedNumberOfSudoConnectionsOpen(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-func TestQuestionsBeyondTheLimitWaitForTheirTurn(t *testing.T) {
+func TestListenerQueuesConnectionsBeyondConcurrencyLimit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	socket, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
@@ -55,7 +55,7 @@ func TestQuestionsBeyondTheLimitWaitForTheirTurn(t *testing.T) {
 }
 
 // Four accounts, one after the other, open more connections than the listener answers at once, and send nothing.
-func TestAccountsLeaveRoomForEachOtherAndForRoot(t *testing.T) {
+func TestOneAccountCannotExhaustListenerSlotsOfOthersOrRoot(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	socket, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {

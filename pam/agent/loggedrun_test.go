@@ -14,7 +14,7 @@ import (
 )
 
 // A broker tells a host that was down of an end by the whole dossier, with the end in it.
-func TestALoggedRunKeepsAGrantThatEndedWhileTheHostWasDown(t *testing.T) {
+func TestLoggedSudoRunIsAttributedToGrantThatEndedWhileHostWasDown(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	earlier := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
@@ -46,7 +46,7 @@ func TestALoggedRunKeepsAGrantThatEndedWhileTheHostWasDown(t *testing.T) {
 }
 
 // The agent restarts before it has reported a run, and it checks the claimed accounts of live grants only.
-func TestALoggedRunKeepsTheEndedGrantOfAnSSOUser(t *testing.T) {
+func TestLoggedSudoRunIsAttributedToSSOUsersEndedGrant(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
 	d := claiming(m, corp, "zoe")
 	m.StoreGrant(d)

@@ -18,7 +18,7 @@ import (
 
 func sshdAccount(user string) *wire.Account { return &wire.Account{Service: "sshd", User: user} }
 
-func TestLoginToAnAccountWithGroupsEndsWithEachOfTheirGrants(t *testing.T) {
+func TestLoginThatHasGroupsFromSeveralGrantsEndsWhenAnyOfThemEnds(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup,
 		"own": func(r *policy.Role) { withGroup(r); r.OwnAccount = policy.OwnAccountOpen }})
 	byKey := &wire.Open{Service: "sshd", User: "alice", AuthInfo: "password\n"}
@@ -46,7 +46,7 @@ func TestLoginToAnAccountWithGroupsEndsWithEachOfTheirGrants(t *testing.T) {
 	h.wantRefusal(byKey, h.process(0, "sshd"), "is changing the groups")
 }
 
-func TestNothingStartsAtTheEndOfAWindow(t *testing.T) {
+func TestNewSessionsAreRefusedFromExactMomentOfExpiry(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	g, _ := h.ledger.Lookup(d.Stem())
@@ -77,7 +77,7 @@ func TestLoginRefusalSaysWhatIsWrong(t *testing.T) {
 	h.wantRefusal(login, sshd, "has ended")
 }
 
-func TestSshdMayNameTheCAWithOrWithoutItsType(t *testing.T) {
+func TestAgentAcceptsCAKeyFromSSHDWithOrWithoutItsTypePrefix(t *testing.T) {
 	h := newManualHost(t, nil)
 	cert := h.d.Certificate(h.grant("alice", "db-admin", 600), h.d.Keys["alice"], nil)
 	ca := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(cert.SignatureKey)))
@@ -90,7 +90,7 @@ func TestSshdMayNameTheCAWithOrWithoutItsType(t *testing.T) {
 	}
 }
 
-func TestProcessThatCannotEnterTheUnitIsRefused(t *testing.T) {
+func TestLoginIsRefusedIfProcessCannotBeMovedIntoGrantUnit(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	reused := h.process(0, "sshd")
@@ -103,7 +103,7 @@ func TestProcessThatCannotEnterTheUnitIsRefused(t *testing.T) {
 	}
 }
 
-func TestGrantThatCannotStartSaysWhy(t *testing.T) {
+func TestRefusalExplainsWhyGrantCannotBeUsed(t *testing.T) {
 	h := newManualHost(t, nil)
 	sshd := h.process(0, "sshd")
 	sudo := h.process(hosttest.AliceUID, "sudo id")

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/pam/module/wire"
 )
 
-func TestLoopSleepsUntilTheNextChangeAndRepeatsNothing(t *testing.T) {
+func TestReconcileLoopSleepsUntilNextDeadlineAndRedoesNoWork(t *testing.T) {
 	h := newManualHost(t, variants{"www": func(r *policy.Role) { r.Groups = []policy.UnixGroup{"www"} }})
 	events := h.countEvents()
 	wantPause := func(when string, want time.Duration) {
@@ -44,7 +44,7 @@ func TestLoopSleepsUntilTheNextChangeAndRepeatsNothing(t *testing.T) {
 	}
 }
 
-func TestGrantIsDueOnlyWhenItMayOpen(t *testing.T) {
+func TestGrantActivationIsScheduledOnlyForWhenItIsAllowed(t *testing.T) {
 	h := newManualHost(t, nil)
 	events := h.countEvents()
 	first := h.grant("alice", "db-login", 600)
@@ -70,7 +70,7 @@ func TestGrantIsDueOnlyWhenItMayOpen(t *testing.T) {
 	wantDue(first, shortPause) // it is still to be ended
 }
 
-func TestOpeningsYieldToAnythingThatMayBeAnEnd(t *testing.T) {
+func TestAgentPausesActivatingGrantsWhenAnotherGrantMayHaveEnded(t *testing.T) {
 	for name, event := range map[string]func(*manualHost){
 		"a change of the ledger": func(h *manualHost) { h.wake.Set() },
 		"a reload":               func(h *manualHost) { h.Reload() },
@@ -91,7 +91,7 @@ func TestOpeningsYieldToAnythingThatMayBeAnEnd(t *testing.T) {
 	}
 }
 
-func TestGrantThatExpiresDuringASlowEndIsEndedInTheSameRound(t *testing.T) {
+func TestGrantThatExpiresWhileAnotherIsBeingEndedIsEndedRightAfterIt(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-login", 600)
 	second := h.grant("alice", "db-login", 600)
@@ -104,7 +104,7 @@ func TestGrantThatExpiresDuringASlowEndIsEndedInTheSameRound(t *testing.T) {
 	h.m.WantPresent(second.Stem(), false)
 }
 
-func TestQuestionWaitsForAGrantThatIsBeingOpened(t *testing.T) {
+func TestLoginAndSudoWaitForGrantThatIsStillActivating(t *testing.T) {
 	h := newManualHost(t, nil)
 	ctx := context.WithValue(t.Context(), waitsKey{}, func() waits { return waits{opening: time.Minute} })
 	for _, c := range []struct {
@@ -122,7 +122,7 @@ func TestQuestionWaitsForAGrantThatIsBeingOpened(t *testing.T) {
 	}
 }
 
-func TestWindowsAreKeptOnlyForTheGrantsOfTheLedger(t *testing.T) {
+func TestAgentForgetsTheWindowsOfGrantsThatItNoLongerStores(t *testing.T) {
 	var ws windows
 	ws.match([]broker.Stem{"a", "b", "c"})[0].onMachine = true
 	ws.match([]broker.Stem{"a", "b"})
@@ -131,7 +131,7 @@ func TestWindowsAreKeptOnlyForTheGrantsOfTheLedger(t *testing.T) {
 	}
 }
 
-func TestEndIsReportedAlsoForAGrantThatNeverOpened(t *testing.T) {
+func TestRevocationIsReportedEvenIfGrantWasNeverActivated(t *testing.T) {
 	h := newManualHost(t, nil)
 	events := h.countEvents()
 	d := hosttest.DBAdminGrant("alice", "db1")(h.d)
@@ -143,7 +143,7 @@ func TestEndIsReportedAlsoForAGrantThatNeverOpened(t *testing.T) {
 	}
 }
 
-func TestBlockedGrantIsTakenOffOnceAndARevokedOneIsEnded(t *testing.T) {
+func TestGrantSuspendedBecauseOfABypassCanStillBeRevoked(t *testing.T) {
 	h := newManualHost(t, variants{"careful": func(r *policy.Role) { r.OnFinding = policy.OnFindingWithhold }})
 	h.grant("alice", "careful", 600)
 	revoked := h.grant("alice", "careful", 600)
@@ -155,7 +155,7 @@ func TestBlockedGrantIsTakenOffOnceAndARevokedOneIsEnded(t *testing.T) {
 	h.wantLogged("blocked a grant", 1)
 }
 
-func TestRevocationGivesSessionsTimeAndEndsWithTheWindowFile(t *testing.T) {
+func TestRevocationGivesSessionsTimeToExitBeforeTheGrantIsRemoved(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-login", 600)
 	h.shell("postgres", d)

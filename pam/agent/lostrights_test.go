@@ -32,7 +32,7 @@ func changeDBAdmin(d *brokertest.Deployment, edit func(*policy.Role)) policy.Cha
 
 // Attack: a revision takes a right that somebody uses out of a role, and leaves the role. What may have begun by that
 // right ends, whether the agent is alive or dead at that moment, and the rest of the grant goes on.
-func TestThreatSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
+func TestThreat_SessionsEndWhenPolicyRemovesTheirRights(t *testing.T) {
 	t.Parallel()
 	for sentence, c := range map[string]struct {
 		edit func(*policy.Role)
@@ -87,7 +87,7 @@ func TestThreatSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 }
 
 // What goes on under an extension loses its rights too, though its own grant lapsed before the revision.
-func TestThreatExtendedSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
+func TestThreat_ExtendedSessionsEndWhenPolicyRemovesTheirRights(t *testing.T) {
 	x := newGrantHost(t, nil)
 	second := x.extension(x.first, nil)
 	x.takeGrants(second)
@@ -98,7 +98,7 @@ func TestThreatExtendedSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 	x.waitPresent(second, true)
 }
 
-func TestSessionLosesItsRights(t *testing.T) {
+func TestRoleChangeAffectsOnlySessionsThatMayUseRemovedRight(t *testing.T) {
 	const psql, id policy.Command = "/usr/bin/psql", "/usr/bin/id"
 	role := func(as statement.Account, commands ...policy.Command) policy.Role {
 		return policy.Role{Accounts: []statement.Account{as}, Sudo: []policy.SudoRule{{As: as, Commands: commands}}}

@@ -18,7 +18,9 @@ import (
 )
 
 // Brokers that lie cannot make this host give more than the model allows. Package lyingbrokers has the checks.
-func TestLyingBrokers(t *testing.T) { lyingbrokers.Run(t, 900, newSteppedAgent) }
+func TestLyingBrokersCannotMakeHostGrantMoreThanModelAllows(t *testing.T) {
+	lyingbrokers.Run(t, 900, newSteppedAgent)
+}
 
 // steppedAgent is an agent whose loop runs only when the simulation calls it.
 type steppedAgent struct {

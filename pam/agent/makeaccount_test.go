@@ -89,7 +89,7 @@ func (h *creatingHost) wantAccount(d broker.Dossier, want statement.Account) {
 	}
 }
 
-func TestGrantLosesTheNameThatItsHolderNoLongerHas(t *testing.T) {
+func TestOlderGrantLosesAccountWhenSSOUserIsRenamed(t *testing.T) {
 	h := newCreatingHost(t)
 	if h == nil {
 		return
@@ -112,7 +112,7 @@ func TestGrantLosesTheNameThatItsHolderNoLongerHas(t *testing.T) {
 	h.wantLogged("yann@corp cannot use the account Zoe: the account Zoe is", 1)
 }
 
-func TestNameGoesToAnotherUserOnlyWhenItsGrantsAreGone(t *testing.T) {
+func TestAccountNameIsReassignedOnlyAfterPreviousOwnersGrantsEnd(t *testing.T) {
 	h := newCreatingHost(t)
 	if h == nil {
 		return
@@ -137,7 +137,7 @@ func TestNameGoesToAnotherUserOnlyWhenItsGrantsAreGone(t *testing.T) {
 	h.wantAccount(newcomer, "zoe")
 }
 
-func TestGrantThatNoLongerVerifiesKeepsItsNameUntilItIsRemoved(t *testing.T) {
+func TestAccountNameStaysReservedUntilInvalidatedGrantIsRemoved(t *testing.T) {
 	h := newCreatingHost(t)
 	if h == nil {
 		return

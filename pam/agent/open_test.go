@@ -70,7 +70,7 @@ func (h *manualHost) extend(d broker.Dossier, duration statement.Seconds) broker
 	return h.give(h.d.Extension(d, duration, h.d.Keys["alice"], nil, "bob"))
 }
 
-func TestGrantDoesNotOpenUntilItsEndIsSaved(t *testing.T) {
+func TestGrantIsNotActivatedUntilItsExpiryIsSaved(t *testing.T) {
 	h := newManualHost(t, nil)
 	for _, path := range []func(broker.Stem) string{h.windowFilePath, h.sudoersPath} {
 		for _, role := range []statement.RoleName{"db-login", "db-admin"} {
@@ -97,7 +97,7 @@ func TestGrantDoesNotOpenUntilItsEndIsSaved(t *testing.T) {
 	}
 }
 
-func TestRevisionChangesWhatAnOpenGrantGives(t *testing.T) {
+func TestPolicyRevisionUpdatesSudoRulesOfActiveGrant(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	for _, c := range []struct {
@@ -127,7 +127,7 @@ func TestRevisionChangesWhatAnOpenGrantGives(t *testing.T) {
 	h.m.wantMembers("one group", "alice:www")
 }
 
-func TestSudoRulesAreHiddenWhileAnotherGrantWouldAllowTheirUse(t *testing.T) {
+func TestSudoRulesOfASuspendedGrantAreRemovedIfPAMWouldNotBlockThem(t *testing.T) {
 	h := newManualHost(t, nil)
 	strict := h.grant("alice", "db-strict", 900)
 	wantRules := func(when string, want bool) {
@@ -158,7 +158,7 @@ func TestSudoRulesAreHiddenWhileAnotherGrantWouldAllowTheirUse(t *testing.T) {
 	}
 }
 
-func TestTimersFollowTheLastUsableExtension(t *testing.T) {
+func TestExpiryTimersAreSetToEndOfLastValidExtension(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-admin", 600)
 	shell := h.shell("postgres", first)
@@ -194,7 +194,7 @@ func TestTimersFollowTheLastUsableExtension(t *testing.T) {
 	h.m.WantPresent(first.Stem(), false)
 }
 
-func TestUnusableExtensionProlongsNothing(t *testing.T) {
+func TestUnusableExtensionDoesNotPostponeTheExpiryTimers(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-admin", 600)
 	h.block(h.d, "gwen")
@@ -215,7 +215,7 @@ func TestUnusableExtensionProlongsNothing(t *testing.T) {
 	h.wantTimers(first, first)
 }
 
-func TestRunOfTwoGrantsIsInTheUnitOfTheOneThatEndsFirst(t *testing.T) {
+func TestSudoRunUnderTwoGrantsIsPlacedInUnitThatEndsFirst(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-admin", 600)
 	root := h.grant("alice", "root", 900)
@@ -236,7 +236,7 @@ func TestRunOfTwoGrantsIsInTheUnitOfTheOneThatEndsFirst(t *testing.T) {
 	}
 }
 
-func TestWithheldGrantIsTakenOffTheHostUntilTheBypassIsGone(t *testing.T) {
+func TestSuspendedGrantHasNoUnitOrSudoRulesUntilBypassIsFixed(t *testing.T) {
 	h := newManualHost(t, variants{"careful": func(r *policy.Role) { r.OnFinding = policy.OnFindingWithhold }})
 	first := h.grant("alice", "careful", 600)
 	for range 2 {
@@ -275,7 +275,7 @@ func TestRelabelledHostEndsTheGrantsOfItsOldLabels(t *testing.T) {
 	}
 }
 
-func TestAgentDoesNotStartBesideRulesThatItCannotRemove(t *testing.T) {
+func TestAgentFailsToStartIfRevokedSudoRulesCannotBeRemoved(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	h.occupy(h.sudoersPath(d.Stem()))
@@ -296,7 +296,7 @@ func TestSudoIsRefusedWhileOldRulesCannotBeRemoved(t *testing.T) {
 	h.wantRefusal(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), "cannot remove the sudo rules")
 }
 
-func TestEveryChangeOfAnOpenGrantIsApplied(t *testing.T) {
+func TestAnyChangeToActiveGrantsRightsIsDetected(t *testing.T) {
 	rule := func(as statement.Account, command policy.Command) broker.Grant {
 		return broker.Grant{Sudo: []policy.SudoRule{{As: as, Commands: []policy.Command{command}}}}
 	}
@@ -312,7 +312,7 @@ func TestEveryChangeOfAnOpenGrantIsApplied(t *testing.T) {
 	}
 }
 
-func TestGroupsAreWithheldOnlyFromNewMembers(t *testing.T) {
+func TestFindingBlocksNewGroupMembershipsButKeepsExistingOnes(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	h.grant("alice", "www", 600)
 	h.SetFindings([]finding.Finding{{Kind: "widens", Withholds: "groups"}})
@@ -320,7 +320,7 @@ func TestGroupsAreWithheldOnlyFromNewMembers(t *testing.T) {
 	h.m.wantMembers("during the finding", "alice:www")
 }
 
-func TestEndIsNotFinishedWhileAGroupCannotBeTakenBack(t *testing.T) {
+func TestGrantTeardownStaysPendingWhileGroupRemovalFails(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	d := h.grant("alice", "www", 600)
 	repair := h.occupy(filepath.Join(h.m.Dir, "userdb", "alice:www.membership"))
@@ -349,7 +349,7 @@ func TestSudoIsRefusedIfAnyRuleThatItMayHaveUsedIsGone(t *testing.T) {
 	}
 }
 
-func TestNextAgentEndsAnEndedGrantBeforeItsFirstAnswer(t *testing.T) {
+func TestRestartedAgentTearsDownEndedGrantsBeforeServingQueries(t *testing.T) {
 	h := newManualHost(t, nil)
 	revoked := h.grant("alice", "db-admin", 600)
 	expired := h.grant("erin", "db-admin", 600)
@@ -361,7 +361,7 @@ func TestNextAgentEndsAnEndedGrantBeforeItsFirstAnswer(t *testing.T) {
 	h.m.WantPresent(expired.Stem(), false)
 }
 
-func TestGrantThatEndedOrLostItsProofDoesNotContinue(t *testing.T) {
+func TestGrantIsTornDownIfExpiredOrItsProofIsDeleted(t *testing.T) {
 	h := newManualHost(t, nil)
 	removed := h.grant("alice", "db-admin", 600)
 	expired := h.grant("erin", "db-admin", 600)

@@ -31,7 +31,7 @@ func (boundAccounts) Make(context.Context, accounts.Order) error {
 	return errors.New("no account is made here")
 }
 
-func TestGrantOpensOnlyItsHoldersOwnAccount(t *testing.T) {
+func TestGrantForAPersonalAccountAllowsLoginOnlyToItsHoldersAccount(t *testing.T) {
 	corp := brokertest.NewProvider(t, "corp")
 	d := brokertest.New(t, func(doc *policy.Document) {
 		corp.AddTo(doc)
@@ -132,7 +132,7 @@ func (a makingAccounts) Make(context.Context, accounts.Order) error {
 	return errors.New("useradd failed")
 }
 
-func TestAccountIsMadeOnlyForALiveGrantThatAsksForIt(t *testing.T) {
+func TestAccountIsCreatedOnlyForActiveGrantWhoseRoleCreatesAccounts(t *testing.T) {
 	h := newManualHost(t, variants{"create": func(r *policy.Role) { r.OwnAccount = policy.OwnAccountCreate }})
 	h.m.WriteFile(h.m.NameService().Getent, directory, 0o755)
 	var made int
@@ -171,7 +171,7 @@ func TestAccountIsMadeOnlyForALiveGrantThatAsksForIt(t *testing.T) {
 	h.wantRefusal(h.loginWith("erin", missing), h.process(0, "sshd"), "does not allow logging in as")
 }
 
-func TestAccountThatWasMadeForAnotherUserGetsNothing(t *testing.T) {
+func TestGrantGivesNoAccessToAccountCreatedForAnotherUser(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup, "shared": func(r *policy.Role) { r.SudoFrom = "postgres" },
 		"own": func(r *policy.Role) {
 			r.Sudo = nil
@@ -197,7 +197,7 @@ func TestAccountThatWasMadeForAnotherUserGetsNothing(t *testing.T) {
 	}
 }
 
-func TestEveryKeyThatMayNameAGrantIsChecked(t *testing.T) {
+func TestUnparsablePublicKeyIsTreatedAsPossibleGrantCertificate(t *testing.T) {
 	plain := "publickey " + string(ssh.MarshalAuthorizedKey(brokertest.Key(t).PublicKey()))
 	for info, want := range map[string]int{plain: 0, "hostbased type !\n": 0, plain + "publickey type !\n": 1} {
 		if got := grantCertificates(info); len(got) != want {
@@ -206,7 +206,7 @@ func TestEveryKeyThatMayNameAGrantIsChecked(t *testing.T) {
 	}
 }
 
-func TestListedKeysOnlyAppliesToTheLocalAccountOfAnSSOUser(t *testing.T) {
+func TestSSOUsersLocalAccountIsMarkedAsPersonalForPAMModule(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
 	m.StoreGrant(claiming(m, corp, "zoe"))
 	m.WriteFile(m.Dir+"/passwd", fmt.Sprintf("zoe:x:%d:1::/:/bin/sh\n", hosttest.ZoeUID), 0o644)
@@ -219,7 +219,7 @@ func TestListedKeysOnlyAppliesToTheLocalAccountOfAnSSOUser(t *testing.T) {
 	}
 }
 
-func TestAccountOfARoleIsNobodysOwn(t *testing.T) {
+func TestGrantForAPersonalAccountCannotLogInToAnAccountThatARoleNames(t *testing.T) {
 	h := newManualHost(t, nil)
 	g := broker.Grant{Stem: stemForTests, Account: "postgres", OwnAccount: policy.OwnAccountOpen}
 	h.openGrants.add(g, hosttest.LookupUID)
@@ -229,7 +229,7 @@ func TestAccountOfARoleIsNobodysOwn(t *testing.T) {
 	}
 }
 
-func TestOnlyAnAccountThatAnSSOUserLogsInToIsNoted(t *testing.T) {
+func TestAccountIsMarkedForThePAMModuleOnlyIfAnSSOUserMayLogInToIt(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.m.WriteFile(h.m.NameService().Getent, directory, 0o755)
 	h.m.WriteFile(h.m.Dir+"/passwd", "zoe:x:61003:1::/:/bin/sh\nalice:x:61001:1::/:/bin/sh\n", 0o644)
@@ -283,7 +283,7 @@ func TestListedUserDoesNotTakeTheNameOfAnotherUsersAccount(t *testing.T) {
 }
 
 // After any error but errAccountTaken, an open grant keeps its account.
-func TestFailureToMakeAnAccountIsARefusalOnlyIfAnotherUserHasIt(t *testing.T) {
+func TestFailureToCreateAnAccountRefusesTheUserOnlyIfTheNameIsTaken(t *testing.T) {
 	h, made := newHostWithTakenAccount(t, "zoe")
 	for account, wantRefusal := range map[statement.Account]bool{"zoe": true, "missing": false} {
 		*made = 0

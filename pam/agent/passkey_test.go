@@ -17,7 +17,7 @@ import (
 )
 
 // The broker shows the block, and does not end the grant.
-func TestGrantByPasskeyWorksUntilThatIsBlocked(t *testing.T) {
+func TestGrantApprovedByPasskeyWorksUntilPasskeyIsBlocked(t *testing.T) {
 	deployment := brokertest.New(t, func(doc *policy.Document) {
 		brokertest.AddPasskeys(doc, "alice", "bob")
 		role := doc.Roles["db-admin"]

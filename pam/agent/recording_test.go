@@ -86,7 +86,7 @@ func (x recordedHost) refusesFor() (parts []string) {
 	return parts
 }
 
-func TestFindingsDecideHowASessionIsRecorded(t *testing.T) {
+func TestFindingsAboutTheRecorderDecideIfASessionIsRecordedOrRefused(t *testing.T) {
 	t.Parallel()
 	const refused = "refused"
 	found := func(id finding.ID, account statement.Account) []finding.Finding {
@@ -149,7 +149,7 @@ func TestFindingsDecideHowASessionIsRecorded(t *testing.T) {
 }
 
 // The other tests of this check are too slow for mutation testing.
-func TestOnlyARequiredRecordingIsRefusedWithoutARecorder(t *testing.T) {
+func TestMissingRecorderRefusesSessionOnlyIfRecordingIsRequired(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.SetFindings([]finding.Finding{finding.New(finding.RecorderMissing, "here", "pim-record is missing", "")})
 	for record, want := range map[policy.Record]error{policy.RecordNone: nil, policy.RecordOn: nil, policy.RecordRequired: errCannotRecord} {
@@ -163,7 +163,7 @@ func TestOnlyARequiredRecordingIsRefusedWithoutARecorder(t *testing.T) {
 	}
 }
 
-func TestRequiredRecordingNeedsSomethingThatTakesIt(t *testing.T) {
+func TestLoginIsRefusedIfRequiredRecordingIsUnavailable(t *testing.T) {
 	t.Parallel()
 	x := newRecordedHost(t, policy.RecordRequired, false)
 	if _, got := x.logIn(); got.Allow || !strings.Contains(got.Text, "recording is not available") {
@@ -175,7 +175,7 @@ func TestRequiredRecordingNeedsSomethingThatTakesIt(t *testing.T) {
 }
 
 // sudo logs the terminal for all rules of the account, and the caller could choose which grant a run seems to be under.
-func TestRunsUnderASecondGrantAreRecordedToo(t *testing.T) {
+func TestAllOfAUsersSudoRunsAreRecordedIfAnyOfTheirGrantsIsRecorded(t *testing.T) {
 	t.Parallel()
 	x := newRecordedHost(t, policy.RecordRequired, true)
 	x.takeGrants(x.deployment.Dossier("alice", "root", "db1", 900, brokertest.Key(t), "bob", "carol"))
@@ -191,7 +191,7 @@ func TestRunsUnderASecondGrantAreRecordedToo(t *testing.T) {
 	}
 }
 
-func TestRevisionTurnsRecordingOnWhileSessionsRun(t *testing.T) {
+func TestEnablingRecordingEndsRunningSessionsOnlyIfRecordingIsRequired(t *testing.T) {
 	t.Parallel()
 	for sentence, c := range map[string]struct {
 		steps             []policy.Record
@@ -231,7 +231,7 @@ func TestRevisionTurnsRecordingOnWhileSessionsRun(t *testing.T) {
 	}
 }
 
-func TestEndSessionEndsOnlyThatSession(t *testing.T) {
+func TestEndingOneSessionLeavesTheOthersRunning(t *testing.T) {
 	t.Parallel()
 	x := newRecordedHost(t, policy.RecordRequired, true)
 	first, _ := x.logIn()
@@ -243,7 +243,7 @@ func TestEndSessionEndsOnlyThatSession(t *testing.T) {
 }
 
 // The agent cannot read every command line of sudo, such as that of sudo --login. Then the account tells the grants apart.
-func TestASudoRunBelongsToAGrantThatAllowsItsAccount(t *testing.T) {
+func TestSudoRunIsAssignedToGrantThatAllowsItsTargetAccount(t *testing.T) {
 	t.Parallel()
 	x := newRecordedHost(t, policy.RecordOn, true)
 	root := x.deployment.Dossier("alice", "root", "db1", 900, brokertest.Key(t), "bob", "carol")

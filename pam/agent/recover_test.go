@@ -19,7 +19,7 @@ import (
 
 // An agent dies with a grant open, something happens, and another agent starts: grants that are over end before any
 // question is answered, and the others go on with their sessions.
-func TestRecovery(t *testing.T) {
+func TestRestartedAgentEndsFinishedGrantsAndKeepsActiveOnes(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		meanwhile func(t *testing.T, m *machine, d broker.Dossier)
 		adopted   bool
@@ -129,7 +129,7 @@ func processOf(t *testing.T, pid int) system.Process {
 }
 
 // A clock set back while the agent was dead prolongs nothing: the record of this boot has the end.
-func TestRestartProlongsNothing(t *testing.T) {
+func TestClockSetBackWhileAgentIsDownDoesNotProlongGrant(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	stem := m.StoreGrant(hosttest.DBAdminGrant("alice", "db1")(d))
@@ -148,7 +148,7 @@ func TestRestartProlongsNothing(t *testing.T) {
 }
 
 // Another boot's record says nothing about this boot's clock.
-func TestWindowFileOfAnotherBootIsIgnored(t *testing.T) {
+func TestGrantDeadlineSavedInPreviousBootIsIgnored(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	stem := m.StoreGrant(hosttest.DBAdminGrant("alice", "db1")(d))
@@ -164,7 +164,7 @@ func TestWindowFileOfAnotherBootIsIgnored(t *testing.T) {
 	m.WantPresent(stem, true)
 }
 
-func TestLeftoversAreRemovedBeforeTheFirstAnswer(t *testing.T) {
+func TestAgentRemovesStraySudoersAndStateFilesAtStartup(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	run := filepath.Join(m.Dir, "run")
 	for _, dir := range []string{sudoersDir, openDir} {
@@ -194,7 +194,7 @@ func TestLeftoversAreRemovedBeforeTheFirstAnswer(t *testing.T) {
 	}
 }
 
-func TestASecondAgentExits(t *testing.T) {
+func TestSecondAgentOnSameHostFailsToStart(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.startAgent()
 	if second, err := m.newAgent(m.Clock.Clock(), m.Log.Logger()); err == nil {
@@ -202,7 +202,7 @@ func TestASecondAgentExits(t *testing.T) {
 	}
 }
 
-func TestReloadKeepsEndsAndPolicy(t *testing.T) {
+func TestReloadDoesNotUndoRevocationsOrPolicyRevisions(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	s := m.serve()

@@ -22,7 +22,7 @@ func (x recordedHost) refusals() []statement.Report {
 	return slices.DeleteFunc(x.m.Reports(), func(r statement.Report) bool { return r.What != statement.SessionRefused })
 }
 
-func TestRefusalNamesTheGrantOfACheckedCertificate(t *testing.T) {
+func TestRefusalReportNamesGrantOnlyIfCertificateWasVerified(t *testing.T) {
 	t.Parallel()
 	x := newRecordedHost(t, policy.RecordRequired, false)
 	stem, _ := broker.ParsePrincipal(x.cert.ValidPrincipals[0])
@@ -54,7 +54,7 @@ func TestRefusalNamesTheGrantOfACheckedCertificate(t *testing.T) {
 	}
 }
 
-func TestCertificateOfAnotherGrantIsReportedAsOffered(t *testing.T) {
+func TestRefusalReportSaysThatACertificateOfAnotherGrantWasOnlyOffered(t *testing.T) {
 	t.Parallel()
 	const offered = "ssh offered a certificate that is not for this login (ssh tries every certificate it has): grant "
 	x := newRecordedHost(t, policy.RecordOn, true)
@@ -78,7 +78,7 @@ func TestCertificateOfAnotherGrantIsReportedAsOffered(t *testing.T) {
 	}
 }
 
-func TestRefusalOfPolkitBlamesNoGrant(t *testing.T) {
+func TestPolkitRefusalSaysPolkitIsDisabledNotThatGrantIsMissing(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.wantRefusal(&wire.Account{Service: "polkit-1", User: "alice"}, h.process(0, "helper"), "polkit-1 gives no privileges")
 }

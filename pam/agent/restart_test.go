@@ -12,7 +12,7 @@ import (
 
 // An agent that is stopped while a program of its checks the machine answers until the program has ended: the next
 // agent cannot start before that, and sudo waits for less than a second.
-func TestStoppingAgentStillAnswers(t *testing.T) {
+func TestAgentKeepsAnsweringWhileShutdownWaitsForRunningCheck(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()

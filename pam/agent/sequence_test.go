@@ -48,9 +48,10 @@ type real struct {
 	dead []*exec.Cmd                    // the processes that should have ended with their grants
 }
 
-// TestRandomSequences opens and ends grants, starts runs, shows dossiers that open nothing, and restarts the agent, in
-// random order. After each step the machine has exactly the rules, records, units, timers and processes that it should.
-func TestRandomSequences(t *testing.T) {
+// TestRandomSequencesOfGrantsAndRestartsLeaveCorrectHostState opens and ends grants, starts runs, shows dossiers that
+// open nothing, and restarts the agent, in random order. After each step the machine has exactly the rules, records,
+// units, timers and processes that it should.
+func TestRandomSequencesOfGrantsAndRestartsLeaveCorrectHostState(t *testing.T) {
 	count, err := strconv.Atoi(os.Getenv("PIM_SEQUENCES"))
 	if err != nil {
 		t.Fatalf("PIM_SEQUENCES: how many? %v", err)

@@ -17,7 +17,7 @@ import (
 )
 
 // The next agent must know the sessions that still run, and no others.
-func TestRunningSessionIsRecorded(t *testing.T) {
+func TestOnlyRunningSessionsArePersistedForAgentRestart(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	a, stem, cgroup := m.startWithGrant(d)
@@ -42,7 +42,7 @@ func TestRunningSessionIsRecorded(t *testing.T) {
 
 // Attack: somebody kills a grant's unit from outside, with the cgroups prepared in it. Once the unit has been started
 // again, no run is refused because of that.
-func TestThreatRecreatedUnitTakesTheNextRun(t *testing.T) {
+func TestThreat_SudoWorksAfterKilledGrantUnitIsRecreated(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	a, stem, before := m.startWithGrant(deployment)
@@ -111,7 +111,7 @@ func TestLoginIsReportedWhenItOpensAndWhenItsProcessesAreGone(t *testing.T) {
 	}
 }
 
-func TestSessionIsSavedOnlyWhileTheNextAgentNeedsIt(t *testing.T) {
+func TestSessionFileExistsOnlyWhileRestartedAgentWouldNeedIt(t *testing.T) {
 	h := newManualHost(t, nil)
 	stem := h.grant("alice", "db-login", 600).Stem()
 	r := h.sessions

@@ -93,7 +93,7 @@ func (h *ssoHost) waitOpen(d broker.Dossier) {
 	wait.For(h.t, "the grant open", func() bool { open, _ := h.windows.state(d.Stem()); return open != nil })
 }
 
-func TestSignInOpensByKeysThatTheHostFetchedAlsoJustAfterARotation(t *testing.T) {
+func TestHostFetchesOIDCKeysOnceAndAgainAfterRotation(t *testing.T) {
 	h := newSSOHost(t)
 	zoe := h.m.Deployment.Join(h.corp, "zoe", "dba")
 	before := h.approve(zoe)
@@ -114,7 +114,7 @@ func TestSignInOpensByKeysThatTheHostFetchedAlsoJustAfterARotation(t *testing.T)
 	}
 }
 
-func TestALoginJustAfterItsGrantWaitsForASlowProvider(t *testing.T) {
+func TestLoginUnderNewSSOGrantWaitsForSlowOIDCKeyFetch(t *testing.T) {
 	h := newSSOHost(t)
 	zoe := h.m.Deployment.Join(h.corp, "zoe", "dba")
 	h.keys.Answering.Lock()
@@ -136,7 +136,7 @@ func TestALoginJustAfterItsGrantWaitsForASlowProvider(t *testing.T) {
 	}
 }
 
-func TestDossierWaitsWhileTheProviderIsDownAndListedKeysWork(t *testing.T) {
+func TestIdentityProviderOutageDoesNotAffectUsersWithKeysInThePolicy(t *testing.T) {
 	h := newSSOHost(t)
 	h.broker.PipeTo.Store(nil)
 	zoe := h.m.Deployment.Join(h.corp, "zoe", "dba")
@@ -167,7 +167,7 @@ func TestDossierWaitsWhileTheProviderIsDownAndListedKeysWork(t *testing.T) {
 	}
 }
 
-func TestTokenWhoseKeyTheProviderDoesNotListRaisesAnAlarm(t *testing.T) {
+func TestIDTokenSignedByUnpublishedKeyRaisesAlert(t *testing.T) {
 	h := newSSOHost(t)
 	began := h.m.Clock.Boot()
 	mallory := h.m.Deployment.Join(brokertest.NewProvider(t, "corp"), "mallory", "dba")
@@ -184,7 +184,7 @@ func TestTokenWhoseKeyTheProviderDoesNotListRaisesAnAlarm(t *testing.T) {
 	}
 }
 
-func TestHostFetchesUnaskedForARoleThatRestsOnTheProvider(t *testing.T) {
+func TestHostPrefetchesOIDCKeysIfRoleDependsOnSSO(t *testing.T) {
 	h := newSSOHost(t)
 	wait.For(t, "a copy", func() bool {
 		h.m.Clock.Pass(10 * time.Second)

@@ -24,7 +24,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestAQuestionWhoseCallerGaveUpIsLoggedAsLate(t *testing.T) {
+func TestQueryAbandonedByCallerIsLoggedAsAnsweredTooLate(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.Enforce()
 	a := m.startAgent()
@@ -51,7 +51,7 @@ func TestAQuestionWhoseCallerGaveUpIsLoggedAsLate(t *testing.T) {
 	}
 }
 
-func TestACallerThatIsSlowToAskIsAnswered(t *testing.T) {
+func TestAgentAnswersCallerThatIsSlowToSendItsQuery(t *testing.T) {
 	t.Parallel()
 	s := newMachine(t, brokertest.New(t, nil)).serve()
 	conn, err := net.Dial("unix", s.pam)
@@ -108,7 +108,7 @@ func TestARevocationInterruptsAToolThatHangs(t *testing.T) {
 	}
 }
 
-func TestAGrantOpensWhileTheNameServiceHangs(t *testing.T) {
+func TestGrantActivatesWhileNameServiceHangs(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()

@@ -32,7 +32,7 @@ func (u lateUnits) Open(ctx context.Context, w expiry.Window) (system.Cgroup, er
 	return u.CgroupUnits.Open(ctx, w)
 }
 
-func TestAnOpeningThatTimedOutGoesOnWithoutAnotherPause(t *testing.T) {
+func TestTimedOutGrantActivationIsRetriedWithoutBackoff(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	stem := m.StoreGrant(hosttest.DBAdminGrant("alice", "db1")(d))
@@ -49,7 +49,7 @@ func TestAnOpeningThatTimedOutGoesOnWithoutAnotherPause(t *testing.T) {
 }
 
 // The grant is old and the agent is new, so the certificate's age says nothing about the opening.
-func TestALoginWaitsForAnOldGrantThatIsBeingOpened(t *testing.T) {
+func TestLoginWaitsWhileRestartedAgentReactivatesOldGrant(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -73,7 +73,7 @@ func TestALoginWaitsForAnOldGrantThatIsBeingOpened(t *testing.T) {
 }
 
 // A script logs in as soon as the broker has answered, which can be before the stream has brought the dossier.
-func TestALoginWaitsBrieflyForADossierThatIsUnderWay(t *testing.T) {
+func TestLoginWaitsBrieflyForGrantProofToArrive(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestFailedExchangeIsLoggedWithItsCause(t *testing.T) {
+func TestFailedAgentSocketQueryIsLoggedWithItsCause(t *testing.T) {
 	const late, malformed = "ended before pim-hostd answered", "malformed or unauthorised"
 	h := newManualHost(t, nil)
 	for name, c := range map[string]struct {
@@ -61,7 +61,7 @@ func TestFailedExchangeIsLoggedWithItsCause(t *testing.T) {
 	}
 }
 
-func TestCallerThatHasExitedIsLoggedUnlessItClosedASession(t *testing.T) {
+func TestQueryFromAnExitedProcessCausesAWarningUnlessItClosesASession(t *testing.T) {
 	const send = "import socket, sys; s = socket.socket(socket.AF_UNIX); s.connect(sys.argv[1]); s.sendall(sys.stdin.buffer.read())"
 	h := newManualHost(t, nil)
 	socket, err := Listen(filepath.Join(t.TempDir(), "s"), -1, 0o600)
@@ -88,7 +88,7 @@ func TestCallerThatHasExitedIsLoggedUnlessItClosedASession(t *testing.T) {
 	}
 }
 
-func TestConnectionKnowsWhenItsCallerHasFinished(t *testing.T) {
+func TestCallerThatHalfClosesItsConnectionCountsAsFinishedNotGone(t *testing.T) {
 	ours, theirs := socketPair(t)
 	c, err := newConn(ours)
 	if err != nil || c.isClosed() {
@@ -113,7 +113,7 @@ func (h *manualHost) listen(edit func(*Listener)) (path string, stop func()) {
 	return path, func() { cancel(); h.must(<-served) }
 }
 
-func TestBusyAccountsDelayNeitherRootNorTheHelper(t *testing.T) {
+func TestRootAndSSHDAreStillServedWhenOtherUsersOverloadTheAgent(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.status = func() string { return "ready" }
 	path, stop := h.listen(func(l *Listener) {
@@ -128,7 +128,7 @@ func TestBusyAccountsDelayNeitherRootNorTheHelper(t *testing.T) {
 	}
 }
 
-func TestAnsweredSessionsAreSaved(t *testing.T) {
+func TestAllowedLoginAndSudoSessionsAreSavedToDisk(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	path, stop := h.listen(func(*Listener) {})
@@ -141,7 +141,7 @@ func TestAnsweredSessionsAreSaved(t *testing.T) {
 }
 
 // The PAM module waits for this answer if sudo's command has left processes running.
-func TestCloseIsAnsweredIfTheModuleWaits(t *testing.T) {
+func TestAgentRepliesToSessionCloseIfPAMModuleIsWaiting(t *testing.T) {
 	h := newManualHost(t, nil)
 	ours, module := socketPair(t)
 	conn, err := newConn(ours)

@@ -45,7 +45,7 @@ func (x *grantHost) wantSocket(resolved string, under ...broker.Dossier) {
 	}
 }
 
-func TestSocketsOutliveAnExtensionInTheMiddle(t *testing.T) {
+func TestGrantSocketDirectorySurvivesExpiryOfIntermediateExtension(t *testing.T) {
 	x := newGrantHost(t, nil)
 	second := x.extension(x.first, nil)
 	x.takeGrants(second)
@@ -66,7 +66,7 @@ func TestSocketsOutliveAnExtensionInTheMiddle(t *testing.T) {
 	})
 }
 
-func TestSocketsOutliveARevokedExtension(t *testing.T) {
+func TestGrantSocketDirectorySurvivesRevocationOfExtension(t *testing.T) {
 	x := newGrantHost(t, nil)
 	socket := x.putSocket(x.first)
 	second := x.extension(x.first, func(r *statement.Request) {

@@ -67,7 +67,7 @@ func (s *serving) waitNothingLeft(stem broker.Stem) {
 	})
 }
 
-func TestAccountQuestionStartsTheSession(t *testing.T) {
+func TestPAMAccountPhaseMovesSudoIntoSessionCgroup(t *testing.T) {
 	t.Parallel()
 	s, stem := serveWithGrant(t)
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
@@ -98,7 +98,7 @@ func TestAccountQuestionStartsTheSession(t *testing.T) {
 
 // sudo -l and sudo -v ask the account question and open nothing; so does a run that sudoers, or another module, refuses
 // after that.
-func TestPendingSessionThatEndsIsNotReported(t *testing.T) {
+func TestSudoThatRunsNoCommandIsNotReportedAsSession(t *testing.T) {
 	s, stem := serveWithGrant(t)
 	for range 40 {
 		list := hosttest.NewCaller(t, hosttest.AliceUID, 0)
@@ -112,7 +112,7 @@ func TestPendingSessionThatEndsIsNotReported(t *testing.T) {
 }
 
 // The module does not wait until the agent has read its message: the run may be over by then, and its cgroup gone.
-func TestShortRunIsReported(t *testing.T) {
+func TestSudoRunIsReportedEvenIfItExitsImmediately(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -168,7 +168,7 @@ func socketPair(t *testing.T) (ours, theirs *net.UnixConn) {
 
 // A connection may begin the one session that it started, once. No other message there, and no message elsewhere, can
 // begin, open, move or keep anything.
-func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
+func TestSessionStartIsAcceptedOnlyOnConnectionThatCreatedIt(t *testing.T) {
 	t.Parallel()
 	for sentence, c := range map[string]struct {
 		say     func(s *serving, sudo *hosttest.Caller) *hosttest.Caller
@@ -228,7 +228,7 @@ func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 }
 
 // `sudo -b` begins in a child, which has the connection from its parent and outlives it.
-func TestBackgroundRunLastsUntilItsLastProcessHangsUp(t *testing.T) {
+func TestBackgroundSudoSessionLastsUntilLastProcessDisconnects(t *testing.T) {
 	s, stem := serveWithGrant(t)
 	parent := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	child := hosttest.NewCaller(t, hosttest.AliceUID, 0)
@@ -281,7 +281,7 @@ func duplicateConnection(t *testing.T, c *hosttest.Caller) *os.File {
 }
 
 // A session that the account question started ends with its grants, whether or not it ever begins.
-func TestPendingSessionEndsWithTheFirstOfItsGrants(t *testing.T) {
+func TestSessionThatHasNotOpenedYetEndsWhenAnyOfItsGrantsEnds(t *testing.T) {
 	t.Parallel()
 	for sentence, c := range map[string]struct {
 		end func(s *serving, first, other broker.Dossier) error
@@ -324,7 +324,7 @@ func TestPendingSessionEndsWithTheFirstOfItsGrants(t *testing.T) {
 }
 
 // The next agent ends no session because the one before it died, and knows which sessions had begun.
-func TestNextAgentAdoptsSessions(t *testing.T) {
+func TestRestartedAgentAdoptsRunningSessions(t *testing.T) {
 	for sentence, begun := range map[string]bool{"it had begun": true, "it had not": false} {
 		t.Run(sentence, func(t *testing.T) {
 			d := brokertest.New(t, nil)
@@ -364,7 +364,7 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 }
 
 // An agent that stops closes every connection, and takes none of them for the end of a session.
-func TestStoppingAgentClosesNoSession(t *testing.T) {
+func TestAgentShutdownDoesNotEndSessions(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -395,7 +395,7 @@ func TestStoppingAgentClosesNoSession(t *testing.T) {
 
 // When the account's answer does not cover the session, the module asks again: the agent decides anew, and starts the
 // session once more.
-func TestPendingSessionIsJudgedAgainOnOpen(t *testing.T) {
+func TestSessionIsAuthorisedAgainWhenPAMOpensIt(t *testing.T) {
 	t.Parallel()
 	s, stem := serveWithGrant(t)
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
@@ -416,7 +416,7 @@ func TestPendingSessionIsJudgedAgainOnOpen(t *testing.T) {
 }
 
 // An answer too short for all accounts names none: then the run starts all the same, and sudo asks open_session too.
-func TestLongListOfAccountsIsLeftOut(t *testing.T) {
+func TestSudoStillRunsIfItsTargetAccountsDoNotFitInTheAgentsReply(t *testing.T) {
 	deployment := brokertest.New(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
 		for i := range 40 {
@@ -444,7 +444,7 @@ func TestLongListOfAccountsIsLeftOut(t *testing.T) {
 	s.waitNothingLeft(stem)
 }
 
-func TestAccountQuestionMovesNobodyWithoutAGrant(t *testing.T) {
+func TestProcessWithoutAGrantIsNeverMovedIntoAGrantsSystemdUnit(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		enforcing bool
 		real      int

@@ -22,7 +22,7 @@ func (a *testAgent) monitor() *health.Monitor {
 }
 
 // For each fault, the state says of a role what a real question under a grant of that role is then answered.
-func TestTheStateAgreesWithTheAnswers(t *testing.T) {
+func TestReportedHostStateMatchesActualLoginAndSudoDecisions(t *testing.T) {
 	withholding := func(parts string) func(*machine, *testAgent) {
 		return func(_ *machine, a *testAgent) {
 			a.SetFindings([]finding.Finding{{ID: "planted", Where: "/etc", What: "it is planted", Next: "remove it",
@@ -83,7 +83,7 @@ func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 	}
 }
 
-func TestTheStateNamesWhatWouldRefuseTheNextGrant(t *testing.T) {
+func TestHostStateListsFaultsThatWouldRefuseNextGrant(t *testing.T) {
 	for id, fault := range map[string]func(*machine, *testAgent){
 		"policy_expired": func(m *machine, a *testAgent) {
 			m.Clock.Pass(a.ledger.Chain().Current().Expires.Sub(a.clock.Now()).Std())

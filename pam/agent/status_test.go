@@ -15,7 +15,7 @@ import (
 
 // The agent reports its status to root, on root's socket; the answer allows nothing. Doctor's own account question is
 // refused, and the refusal is not reported.
-func TestStatus(t *testing.T) {
+func TestAgentReportsStatusOnlyToRoot(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.Enforce()
 	s := m.serve()

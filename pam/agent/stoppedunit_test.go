@@ -16,7 +16,7 @@ func (h *manualHost) stopTimers(d broker.Dossier) {
 	h.m.Units.Changed.Store(true)
 }
 
-func TestHostIsNotReadyUntilStoppedTimersAreBack(t *testing.T) {
+func TestHostIsNotReadyUntilStoppedExpiryTimersAreRestored(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	h.stopTimers(d)
@@ -39,7 +39,7 @@ func TestHostIsNotReadyUntilStoppedTimersAreBack(t *testing.T) {
 	}
 }
 
-func TestStoppedTimersAreSetAgainUnderAnExtension(t *testing.T) {
+func TestStoppedExpiryTimersAreRestoredToExtensionsEndTime(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 60)
 	h.shell("postgres", d)
@@ -54,7 +54,7 @@ func TestStoppedTimersAreSetAgainUnderAnExtension(t *testing.T) {
 	h.wantLogged("must be set up again", 1)
 }
 
-func TestTimersThatHaveFiredAreNotMissed(t *testing.T) {
+func TestExpiryTimersThatAlreadyFiredAreNotReportedMissing(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 60)
 	h.m.Clock.Pass(70 * time.Second)
@@ -63,7 +63,7 @@ func TestTimersThatHaveFiredAreNotMissed(t *testing.T) {
 	h.wantLogged("must be set up again", 0)
 }
 
-func TestLoginAfterARestartOfTheUnit(t *testing.T) {
+func TestLoginWorksAfterGrantUnitIsRestarted(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	cgroup, _ := h.m.Units.Cgroup(d.Stem())

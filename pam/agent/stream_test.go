@@ -47,7 +47,7 @@ func followedWithGrant(t *testing.T) (*machine, *hosttest.ScriptedBroker, *servi
 	return m, b, s, dossier
 }
 
-func TestARevocationIsHeardBehindAFrameThatIsNotTaken(t *testing.T) {
+func TestRevocationIsProcessedAfterUnreadableStreamFrames(t *testing.T) {
 	t.Parallel()
 	m, b, s, dossier := followedWithGrant(t)
 	for _, line := range [][]byte{
@@ -70,7 +70,7 @@ func TestARevocationIsHeardBehindAFrameThatIsNotTaken(t *testing.T) {
 }
 
 // The frame that the host cannot read is the revocation. No beat counts until the whole list has ended the grant.
-func TestASkippedEndOpensNothing(t *testing.T) {
+func TestUnreadableRevocationFrameForcesResyncThatEndsGrant(t *testing.T) {
 	t.Parallel()
 	m, b, s, dossier := followedWithGrant(t)
 	contact := s.Snapshot().Contact
@@ -121,7 +121,7 @@ func patient(t *testing.T) context.Context {
 	return context.WithValue(t.Context(), waitsKey{}, func() waits { return waits{time.Minute, time.Minute} })
 }
 
-func TestASudoRunThatTheAgentRefusesMakesTheHostDial(t *testing.T) {
+func TestSudoWithoutGrantMakesHostReconnectToBroker(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
@@ -143,7 +143,7 @@ func TestASudoRunThatTheAgentRefusesMakesTheHostDial(t *testing.T) {
 	}
 }
 
-func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
+func TestDoctorReportsThatBrokersRefusedEnrolment(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)

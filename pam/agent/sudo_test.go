@@ -75,7 +75,7 @@ func TestSudoRunEndsWithTheGrantsThatMayHaveAllowedIt(t *testing.T) {
 	}
 }
 
-func TestThreatFullRootDoesNotLastAsLongAsANarrowerGrant(t *testing.T) {
+func TestThreat_SudoRunThatNeedsFullRootIsNotProlongedByANarrowerGrant(t *testing.T) {
 	h := newManualHost(t, variants{"psql": withRule("postgres", "/usr/bin/psql"), "web": withRule("www", policy.All)})
 	root := h.grant("alice", "root", 600)
 	psql := h.grant("alice", "psql", 900)
@@ -101,7 +101,7 @@ func TestThreatFullRootDoesNotLastAsLongAsANarrowerGrant(t *testing.T) {
 	h.wantRefusal(sudoOpen("alice", "erin"), h.process(hosttest.AliceUID, "sudo -u erin id"), "running commands as")
 }
 
-func TestRevisionThatRemovesFullRootEndsItsRunsAsOtherAccounts(t *testing.T) {
+func TestRemovingFullRootFromRoleEndsSudoRunsAsOtherAccounts(t *testing.T) {
 	role := func(as statement.Account) []policy.Role {
 		return []policy.Role{{Sudo: []policy.SudoRule{{As: as, Commands: []policy.Command{policy.All}}}}}
 	}
@@ -134,7 +134,7 @@ func TestRefusalSuggestsTheRoleThatIsEasiestToGet(t *testing.T) {
 	}
 }
 
-func TestSudoFromASharedAccountIsOnlyForTheHolder(t *testing.T) {
+func TestSudoFromSharedAccountWorksOnlyInGrantHoldersSession(t *testing.T) {
 	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
 	alices := h.grant("alice", "db-login", 600)
 	erins := h.grant("erin", "db-login", 500)
@@ -171,7 +171,7 @@ func TestSudoFromASharedAccountIsOnlyForTheHolder(t *testing.T) {
 	h.wantRefusal(sudoOpen("postgres", "root"), late, "which has ended")
 }
 
-func TestSudoCannotLeaveTheSessionThatItRunsIn(t *testing.T) {
+func TestSudoCannotEscapeGrantOfItsEnclosingSession(t *testing.T) {
 	h := newManualHost(t, variants{"own": func(r *policy.Role) {
 		r.Sudo = nil
 		r.OwnAccount = policy.OwnAccountOpen
@@ -211,7 +211,7 @@ func TestSudoInASessionOfAnExpiredGrantRunsUnderItsExtension(t *testing.T) {
 }
 
 // Honest brokers refuse these requests, but each is a valid grant of its own.
-func TestThreatSudoDoesNotLeaveItsLoginForAFalseExtension(t *testing.T) {
+func TestThreat_SudoCannotOutliveLoginThroughInvalidExtension(t *testing.T) {
 	shared := func(r *policy.Role) { r.SudoFrom = "postgres" }
 	sudo := sudoAccount("postgres")
 	t.Run("in another role", func(t *testing.T) {
@@ -245,7 +245,7 @@ func TestSudoRunEndsWithTheGrantsThatGiveItsCallerGroups(t *testing.T) {
 	h.wantSession(sudoOpen("alice", "postgres"), h.process(hosttest.AliceUID, "sudo -u postgres id"), www, both)
 }
 
-func TestWithheldAccountStartsNothing(t *testing.T) {
+func TestAccountBlockedByFindingIsRefusedForLoginAndSudo(t *testing.T) {
 	h := newManualHost(t, nil)
 	admin := h.grant("alice", "db-admin", 600)
 	h.SetFindings([]finding.Finding{{Where: "postgres", Kind: "widens", Withholds: finding.Parts(finding.OneAccount)}})
@@ -257,7 +257,7 @@ func TestWithheldAccountStartsNothing(t *testing.T) {
 	}
 }
 
-func TestOnlyServiceAccountsAreExemptFromSudoGrants(t *testing.T) {
+func TestOnlyServiceAccountsCanBeExemptFromNeedingGrantForSudo(t *testing.T) {
 	h := newManualHost(t, variants{"as-zoe": withRule("zoe", policy.All),
 		"www": func(r *policy.Role) { r.Accounts = []statement.Account{"www"} },
 		"elsewhere": func(r *policy.Role) {
@@ -293,7 +293,7 @@ func TestSudoIsRefusedUntilTheRulesOfAnEndedGrantAreGone(t *testing.T) {
 	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), admin)
 }
 
-func TestSudoFollowsTheUIDOfTheGrantsAccount(t *testing.T) {
+func TestSudoMatchesCallerToGrantByUIDNotAccountName(t *testing.T) {
 	h := newManualHost(t, nil)
 	admin := h.grant("alice", "db-admin", 600)
 	h.config.Lookup = func(a statement.Account) (uint32, error) {
@@ -313,7 +313,7 @@ func TestSudoFollowsTheUIDOfTheGrantsAccount(t *testing.T) {
 	h.wantRefusal(sudoAccount("a.smith"), h.process(hosttest.AliceUID, "sudo id"), "no active grant")
 }
 
-func TestSudoNeedsTheCallersOwnNameAndUID(t *testing.T) {
+func TestSudoIsRefusedIfCallerNameAndRealUIDDoNotMatch(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.grant("alice", "db-admin", 600)
 	for _, c := range []struct {
@@ -329,14 +329,14 @@ func TestSudoNeedsTheCallersOwnNameAndUID(t *testing.T) {
 	h.wantRefusal(sudoAccount("#0"), h.process(0, "sudo id"), invalid.Error())
 }
 
-func TestGrantWhoseRulesAreNotWrittenAllowsOnlyLogins(t *testing.T) {
+func TestGrantAllowsLoginButNotSudoIfSudoersFileCannotBeWritten(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.sudo.Store(&sudoers.Tools{Visudo: "/bin/false"})
 	h.shell("postgres", h.grant("alice", "db-admin", 600))
 	h.wantRefusal(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), "still setting up")
 }
 
-func TestGrantThatEndsWhileASessionStartsRefusesIt(t *testing.T) {
+func TestSessionIsRefusedIfGrantExpiresWhileItStarts(t *testing.T) {
 	h := newManualHost(t, nil)
 	g, _ := h.ledger.Lookup(h.grant("alice", "db-admin", 600).Stem())
 	h.m.Clock.Pass(h.clock.Remaining(h.windows.find(g.Stem).end))
@@ -346,13 +346,13 @@ func TestGrantThatEndsWhileASessionStartsRefusesIt(t *testing.T) {
 	}
 }
 
-func TestSudoAsAnAccountDoesNotReplaceALostLogin(t *testing.T) {
+func TestRightToLogInCountsAsLostEvenIfSudoToThatAccountRemains(t *testing.T) {
 	if len(missing([]right{{as: "postgres"}}, []right{{"postgres", policy.All}})) == 0 {
 		t.Error("a login would outlive the revision that takes it away")
 	}
 }
 
-func TestSudoFromASharedAccountIsRefusedBesideAnotherUsersWiderRules(t *testing.T) {
+func TestSharedAccountSudoIsRefusedIfAnotherUserHasWiderRules(t *testing.T) {
 	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
 	shell := h.shell("postgres", h.grant("alice", "shared", 600))
 	erins := h.grant("erin", "shared", 600)
@@ -363,14 +363,14 @@ func TestSudoFromASharedAccountIsRefusedBesideAnotherUsersWiderRules(t *testing.
 	h.wantRefusal(sudoAccount("postgres"), shell, "another user's grant")
 }
 
-func TestSudoFromASessionOlderThanTheBlockOfItsUsersKeyIsRefused(t *testing.T) {
+func TestSudoIsRefusedInASessionStartedBeforeTheUsersKeyWasBlocked(t *testing.T) {
 	h := newManualHost(t, nil)
 	old := h.process(hosttest.AliceUID, "sudo id")
 	h.block(h.d, "alice")
 	h.wantRefusal(sudoAccount("alice"), old, "started before the block")
 }
 
-func TestFullRootDoesNotRunCommandsAsAnInvalidAccountName(t *testing.T) {
+func TestSudoToAnInvalidAccountNameIsRefusedEvenWithFullRoot(t *testing.T) {
 	h := newManualHost(t, nil)
 	root := h.grant("alice", "root", 600)
 	sudo := h.process(hosttest.AliceUID, "sudo -u #0 id")
@@ -381,7 +381,7 @@ func TestFullRootDoesNotRunCommandsAsAnInvalidAccountName(t *testing.T) {
 	h.wantRefusal(sudoOpen("alice", "#0"), sudo, "running commands as")
 }
 
-func TestSudoRunIsReportedUnderTheGrantForItsAccountBeforeFullRoot(t *testing.T) {
+func TestSudoRunIsAttributedToSpecificGrantBeforeFullRootGrant(t *testing.T) {
 	h := newManualHost(t, variants{"dba": withRule("postgres", policy.All)})
 	root := h.grant("alice", "root", 600)
 	dba := h.grant("alice", "dba", 900)
@@ -392,7 +392,7 @@ func TestSudoRunIsReportedUnderTheGrantForItsAccountBeforeFullRoot(t *testing.T)
 	}
 }
 
-func TestARunWithAGroupBelongsToFullRoot(t *testing.T) {
+func TestSudoRunWithGroupFlagIsAttributedToFullRootGrant(t *testing.T) {
 	for _, cmdline := range []string{"sudo -u postgres -g shadow cat /etc/shadow", "sudo -u postgres --gr=disk dd", "sudo -u postgres -ngdisk dd"} {
 		h := newManualHost(t, variants{"dba": withRule("postgres", policy.All)})
 		root := h.grant("alice", "root", 600)

@@ -16,7 +16,7 @@ import (
 
 // A sudo that does not understand our rules starts nothing, and the refusal says why; logins go on. While it gives no
 // answer, as in the middle of an upgrade, nothing changes.
-func TestUnfitSudoStartsNothing(t *testing.T) {
+func TestUnsupportedSudoVersionIsRefusedButLoginsWork(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()

@@ -22,7 +22,7 @@ import (
 
 // Attack: alice holds a strict role and one that goes on while the host is cut off. PAM allows her because of the
 // second, and sudo would let her in by the rule of the first.
-func TestThreatStaleRolesSudoRulesAreHidden(t *testing.T) {
+func TestThreat_SudoRulesAreRemovedWhenHostIsOfflineLongerThanTheRoleAllows(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		root := doc.Roles["root"]
 		root.Offline = policy.Offline{Mode: policy.OfflineStrict}
@@ -59,7 +59,7 @@ func TestThreatStaleRolesSudoRulesAreHidden(t *testing.T) {
 
 // Attack: alice stops her sudo after root's rule has let it in and before it asks PAM, and has it go on when she holds
 // a lesser role.
-func TestThreatSudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
+func TestThreat_SudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -95,7 +95,7 @@ func TestThreatSudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
 }
 
 // Attack: an account that host.yaml exempts is also a person's, whose root shell would then be in no unit.
-func TestThreatAPersonsAccountIsNotExempt(t *testing.T) {
+func TestThreat_HumanUsersAccountCannotBeExemptedInHostConfig(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
@@ -112,7 +112,7 @@ func TestThreatAPersonsAccountIsNotExempt(t *testing.T) {
 	}
 }
 
-func TestNextAgentRefusesOnlyASudoThatIsOlderThanTheLastChangeOfRules(t *testing.T) {
+func TestRestartedAgentRefusesSudoOnlyIfItStartedBeforeTheRulesChanged(t *testing.T) {
 	h := newManualHost(t, nil)
 	start := func() *system.Peer { // well apart from other events, because file times are coarse
 		wait := func() {
@@ -137,7 +137,7 @@ func TestNextAgentRefusesOnlyASudoThatIsOlderThanTheLastChangeOfRules(t *testing
 	h.wantSession(sudoAccount("alice"), young, d)
 }
 
-func TestRulesFollowAChangeOfSudo(t *testing.T) {
+func TestSudoRulesAreRewrittenWhenInstalledSudoChanges(t *testing.T) {
 	h := newManualHost(t, nil)
 	d := h.grant("alice", "db-admin", 600)
 	login := h.grant("alice", "db-login", 600)

@@ -25,7 +25,7 @@ import (
 
 // Attack: a hostile broker ends a grant and gives as the reason a text that a terminal obeys. Some terminals type an
 // answer into the shell, which is root's.
-func TestThreatBrokerSendsNoEscapesToTerminals(t *testing.T) {
+func TestThreat_BrokerCannotInjectEscapeSequencesIntoTerminals(t *testing.T) {
 	x := newGrantHost(t, nil)
 	cgroup, _ := x.cgroupOf(x.first.Stem())
 	s := hosttest.NewTerminal(t, nil, "/bin/sleep", "600").MoveTo(t, cgroup, "s-99")
@@ -44,7 +44,7 @@ func TestThreatBrokerSendsNoEscapesToTerminals(t *testing.T) {
 
 // Attack: before her window ends, alice has PID 1 move a process of hers with the group into her own slice, where it
 // forks and exits for ever: so every pid in /proc is gone when it is read.
-func TestThreatForkingGroupMemberIsKilled(t *testing.T) {
+func TestThreat_ProcessWithGrantedGroupCannotEvadeKillByForking(t *testing.T) {
 	deployment := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -93,7 +93,7 @@ func TestThreatForkingGroupMemberIsKilled(t *testing.T) {
 
 // Attack: somebody sets the clock beyond a window and back, between two rounds of the loop. The timers have fired, and
 // the membership that the agent restores must have timers again: otherwise nothing ends it when the agent is dead.
-func TestThreatRestoredMembershipHasTimers(t *testing.T) {
+func TestThreat_GroupMembershipRestoredAfterClockJumpStillExpires(t *testing.T) {
 	d := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, d)
 	m.Enforce()
@@ -114,7 +114,7 @@ func TestThreatRestoredMembershipHasTimers(t *testing.T) {
 
 // Attack: the agent dies after it stored an end and before it ended the grant. The host still reports the end, for
 // which the person who revoked the grant waits.
-func TestThreatEndTakenBeforeACrashIsReported(t *testing.T) {
+func TestThreat_RevocationSavedBeforeAgentCrashIsStillReported(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()
@@ -138,7 +138,7 @@ func TestThreatEndTakenBeforeACrashIsReported(t *testing.T) {
 
 // Attack: a hostile broker names ends of requests that this host never saw, and takes no reports. This removes no other
 // report, and the state directory does not grow.
-func TestThreatInventedEndsFillNoSpool(t *testing.T) {
+func TestThreat_FakeGrantEndsFromBrokerCannotFillReportQueue(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.FillReports(20)
@@ -174,7 +174,7 @@ func TestThreatInventedEndsFillNoSpool(t *testing.T) {
 
 // Attack: a session that must end has thousands of processes. Sending a signal to each delays neither its end nor
 // another's.
-func TestThreatThousandsOfProcessesDelayNoEnd(t *testing.T) {
+func TestThreat_ThousandsOfProcessesCannotDelayGrantEnd(t *testing.T) {
 	x := newGrantHost(t, nil)
 	cgroup, _ := x.cgroupOf(x.first.Stem())
 	hosttest.StartProcesses(t, cgroup.Child("s-99"), 3000)

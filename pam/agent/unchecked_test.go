@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestAnUncheckedHostRefusesOnlyWhatDependsOnTheCheck(t *testing.T) {
+func TestUncheckedHostRefusesOnlySessionsThatDependOnItsHealthCheck(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.config.IsChecked = func() bool { return false }
 	for _, c := range []struct {
@@ -37,7 +37,7 @@ func TestAnUncheckedHostRefusesOnlyWhatDependsOnTheCheck(t *testing.T) {
 	h.shell("postgres", h.grant("alice", "db-admin", 600))
 }
 
-func TestTheAccountPhaseWaitsForTheCheck(t *testing.T) {
+func TestPAMAccountPhaseWaitsForPendingHostCheck(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.grantCommand("db-admin")
 	h.revoke(h.grantCommand("db-admin"))

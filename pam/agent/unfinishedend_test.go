@@ -15,7 +15,7 @@ import (
 
 // If a step of an end fails, the grant's processes are still killed, and its timers stay, to finish the end should the
 // agent die.
-func TestTimersStayUntilTheEndIsFinished(t *testing.T) {
+func TestExpiryTimersRemainUntilGrantTeardownSucceeds(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	d := hosttest.DBAdminGrant("alice", "db1")(deployment)
@@ -56,7 +56,7 @@ func TestTimersStayUntilTheEndIsFinished(t *testing.T) {
 }
 
 // An end that cannot be finished does not keep the next agent from serving other grants.
-func TestAgentStartsDespiteAnUnfinishedEnd(t *testing.T) {
+func TestAgentStartsEvenIfOneGrantsTeardownCannotFinish(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	a, stuck, _ := m.startWithGrant(deployment)

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestWarningMarks(t *testing.T) {
+func TestExpiryWarningIsGivenOncePerThreshold(t *testing.T) {
 	const m = time.Minute
 	type look struct {
 		end  statement.Time
@@ -62,7 +62,7 @@ func TestWarningMarks(t *testing.T) {
 
 // Sessions under a grant, also under an extended one, get a warning before their own end, once at each mark, and no
 // other.
-func TestPeopleAreWarnedOnTheirTerminals(t *testing.T) {
+func TestUsersAreWarnedOnTheirTerminalsBeforeGrantExpires(t *testing.T) {
 	x := newGrantHost(t, nil)
 	first, err := broker.Prove(x.deployment.Chain, x.first)
 	if err != nil {

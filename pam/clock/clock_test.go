@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheEarlierClockEndsTheWindow(t *testing.T) {
+func TestDeadlineIsEarlierOfWallClockAndBootClock(t *testing.T) {
 	for sentence, c := range map[string]struct{ wall, boot, left time.Duration }{
 		"nothing happened":            {0, 0, time.Hour},
 		"half the time went by":       {30 * time.Minute, 30 * time.Minute, 30 * time.Minute},

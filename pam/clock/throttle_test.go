@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestQuotaCountsOnlyWhatItAllowedWithinThePeriod(t *testing.T) {
+func TestRateLimitCountsOnlyCallsThatItAllowedWithinThePeriod(t *testing.T) {
 	var q Quota
 	for _, step := range []struct {
 		second time.Duration

@@ -9,7 +9,7 @@ import (
 // A finding that host.yaml accepts is reported as a standing privilege, and brokers raise an alert when its text
 // changes. So rewording one of these would raise an alert for every upgraded host that accepts it. The test reads the
 // source, because most of these checks examine the machine's own /etc.
-func TestAcceptableFindingsKeepTheirReleasedText(t *testing.T) {
+func TestTextOfAcceptableFindingsIsUnchangedAcrossReleases(t *testing.T) {
 	for file, texts := range map[string][]string{
 		"custodians.go": {"custodians cannot enter by ssh as ", " from some addresses: ", "%s for %s is %q, not %q"},
 		"owners.go": {"%s belongs to uid %d, who can rewrite it",

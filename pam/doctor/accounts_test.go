@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestLoginsThatTheHostRefuses(t *testing.T) {
+func TestDoctorFindsAccountsWhosePasswdOrShadowEntryPreventsLogin(t *testing.T) {
 	const passwd, today = "pg:x:9:9::/:/bin/sh", 100
 	for _, c := range []struct{ passwd, shadow, want string }{
 		{passwd, "", ""},
@@ -29,7 +29,7 @@ func TestLoginsThatTheHostRefuses(t *testing.T) {
 	}
 }
 
-func TestConsoleNeedsRootsPassword(t *testing.T) {
+func TestConsoleLoginCheckRequiresUsableRootPassword(t *testing.T) {
 	for shadow, want := range map[string]string{"root:$y$x:1::::::": "", "root:$y$x:0::::::": "", "": "cannot be read",
 		"root:*:1::::::": "no password", "root:!$y$x:1::::::": "no password", "root::1::::::": "no password",
 		"root:$y$x:1:::::100:": "expired"} {
@@ -40,7 +40,7 @@ func TestConsoleNeedsRootsPassword(t *testing.T) {
 	}
 }
 
-func TestTokenAddressReachesSSHD(t *testing.T) {
+func TestDoctorChecksThatSSHDListensOnEnrolledAddress(t *testing.T) {
 	own := []netip.Addr{netip.MustParseAddr("10.0.0.5"), netip.MustParseAddr("10.9.0.5")}
 	for sentence, c := range map[string]struct {
 		address, listens string
@@ -62,7 +62,7 @@ func TestTokenAddressReachesSSHD(t *testing.T) {
 	}
 }
 
-func TestTrialStackRunsNoModuleThatChangesSomething(t *testing.T) {
+func TestDryRunOfThePAMStackOmitsModulesWithSideEffects(t *testing.T) {
 	got := trialStack([]string{"account [success=done default=ignore] pam_pim.so breakglass",
 		"account required pam_exec.so /bin/notify", "account [success=1 default=ignore] pam_unix.so",
 		"account required /lib/security/pam_access.so accessfile=/x"})
@@ -79,7 +79,7 @@ const accessConf = `# +:root:192.0.2.1
 -:ALL:ALL EXCEPT 172.16.0.0/255.240.0.0
 `
 
-func TestAccessOriginsAreOtherMachines(t *testing.T) {
+func TestAccessConfParserReturnsRemoteOriginsAndDetectsNetgroups(t *testing.T) {
 	want := []string{"192.168.201.1", "10.0.0.0", "host.corp.example", "2001:db8::", "bastion", "172.16.0.0"}
 	if got, netgroup := accessOrigins(accessConf); netgroup || !slices.Equal(got, want) {
 		t.Errorf("%q, %v", got, netgroup)

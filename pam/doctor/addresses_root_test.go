@@ -10,7 +10,7 @@ import (
 )
 
 // A pool's host enrols with the first of its addresses that is in the pool's networks.
-func TestABalancersAddressComesAfterTheMachinesOwn(t *testing.T) {
+func TestLoadBalancerVIPIsListedAfterHostsOwnAddresses(t *testing.T) {
 	runtime.LockOSThread() // the thread and its namespace end with the test
 	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ const (
 	withoutEd25519 = "PubkeyAcceptedAlgorithms -*ed25519*\nCASignatureAlgorithms -*ed25519*\nHostKeyAlgorithms -*ed25519*\n"
 )
 
-func TestSSHDWithoutAnAlgorithmRefusesLogins(t *testing.T) {
+func TestDoctorReportsSSHDThatDisallowsCertificateAlgorithm(t *testing.T) {
 	dir := t.TempDir()
 	for name, args := range map[string]string{"ed25519": "-t ed25519", "p256": "-t ecdsa"} {
 		keygen := exec.Command("ssh-keygen", append(strings.Fields(args), "-q", "-N", "", "-f", filepath.Join(dir, name))...)
@@ -65,7 +65,7 @@ func TestSSHDWithoutAnAlgorithmRefusesLogins(t *testing.T) {
 	}
 }
 
-func TestAHostNeedsAHostKeyThatClientsKnow(t *testing.T) {
+func TestDoctorRequiresSSHDToOfferHostKeyThatClientsKnow(t *testing.T) {
 	cases := ostest.Cases{}
 	for sentence, c := range map[string]struct {
 		config string
@@ -94,7 +94,7 @@ func TestAHostNeedsAHostKeyThatClientsKnow(t *testing.T) {
 	ostest.Run(t, cases)
 }
 
-func TestCustodiansKeysThatSSHDRefuses(t *testing.T) {
+func TestDoctorReportsCustodianKeysWhoseAlgorithmSSHDRefuses(t *testing.T) {
 	const all, approved = "ssh-ed25519,ecdsa-sha2-nistp256,rsa-sha2-512", "ecdsa-sha2-nistp256,rsa-sha2-512"
 	p := checkerOf(configfiles.Plan{Breakglass: &policy.Breakglass{
 		Custodians: map[policy.CustodianName]statement.Key{"c1": ecdsaKey, "c2": edKey, "c3": rsaKey}}})

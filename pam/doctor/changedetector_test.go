@@ -22,7 +22,7 @@ func BenchmarkFingerprint(b *testing.B) {
 	}
 }
 
-func TestFingerprintChangesOnlyWithTheHost(t *testing.T) {
+func TestConfigFingerprintIsStableOnUnchangedHost(t *testing.T) {
 	// The tests of other packages start and stop sshds on this machine: wait for a moment in which none does.
 	var first, again string
 	isStable := func() bool {
@@ -37,7 +37,7 @@ func TestFingerprintChangesOnlyWithTheHost(t *testing.T) {
 }
 
 // The agent has the package's tool verify our files only when PackageState has changed.
-func TestPackageStateCoversThePackage(t *testing.T) {
+func TestPackageChangeDetectionCoversEveryInstalledFile(t *testing.T) {
 	list, err := os.ReadFile("../../packaging/stage/pim-ssh-host.install")
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func TestPackageStateCoversThePackage(t *testing.T) {
 	}
 }
 
-func TestFingerprintFollowsWhatTheChecksRead(t *testing.T) {
+func TestChangeDetectorReactsOnlyToFilesThatTheChecksRead(t *testing.T) {
 	ostest.Run(t, ostest.Cases{"one file at a time": func(o *ostest.OS) {
 		const rules = configfiles.GrantRulesDir + "/"
 		const dropIn = "/etc/systemd/system/ssh.service.d/a.conf"
@@ -82,7 +82,7 @@ func TestFingerprintFollowsWhatTheChecksRead(t *testing.T) {
 	}})
 }
 
-func TestAFileIsWatchedBeforeItExists(t *testing.T) {
+func TestChangeDetectorWatchesFilesThatDoNotExistYet(t *testing.T) {
 	if files := expand([]string{"/nowhere/file"}); !slices.Contains(files, "/nowhere/file") {
 		t.Error(files)
 	}

@@ -39,7 +39,7 @@ func wantCommandsAsPostgres(o *ostest.OS, want bool) {
 }
 
 // No role of the test policy records, and the real sshd reads each configuration.
-func TestCheckCommands(t *testing.T) {
+func TestDoctorReportsSettingsThatBreakOneCommandGrants(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"nothing is wrong": func(o *ostest.OS) { o.WantFindings(commandFindings(o)) },
 		"a ForceCommand refuses only the commands of its account": func(o *ostest.OS) {
@@ -91,7 +91,7 @@ func TestCheckCommands(t *testing.T) {
 }
 
 // sshd starts pim-record as `SHELL -c "pim-record command"`. A shell that ignores -c reads the client's input instead.
-func TestAHostThatRefusesARoleForCommandsIsNotReady(t *testing.T) {
+func TestHostIsNotReadyIfARoleForSingleCommandsUsesAnUnknownShell(t *testing.T) {
 	ostest.Run(t, ostest.Cases{"postgres has an unknown shell": func(o *ostest.OS) {
 		withTools(o, "getent", "id")
 		o.Replace("/etc/passwd", "/home/postgres:/bin/sh", "/home/postgres:/usr/bin/env")
@@ -107,7 +107,7 @@ func TestAHostThatRefusesARoleForCommandsIsNotReady(t *testing.T) {
 	}})
 }
 
-func TestACommandNeedsAKnownShell(t *testing.T) {
+func TestOneCommandGrantsRequireKnownLoginShell(t *testing.T) {
 	cases := ostest.Cases{}
 	for shell, isKnown := range map[string]bool{
 		"": true, "/bin/sh": true, "/usr/bin/bash": true, "/opt/link-to-bash": true,
@@ -128,7 +128,7 @@ func TestACommandNeedsAKnownShell(t *testing.T) {
 	ostest.Run(t, cases)
 }
 
-func TestAMatchBlockRefusesCommandsUnlessItCannotApply(t *testing.T) {
+func TestOneCommandGrantsAreRefusedIfAnUnsafeSSHDMatchBlockMayApply(t *testing.T) {
 	const (
 		network = "Address 10.77.0.0/24,!10.77.0.1"
 		force   = "\nForceCommand /usr/local/bin/log-session"

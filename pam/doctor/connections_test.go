@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/uplink/uplinktest"
 )
 
-func TestDoctorNamesABalancerThatEndsTLS(t *testing.T) {
+func TestDoctorReportsLoadBalancerThatTerminatesTLS(t *testing.T) {
 	balancer := httptest.NewUnstartedServer(nil)
 	balancer.Config.ErrorLog = log.New(io.Discard, "", 0)
 	balancer.StartTLS()
@@ -29,7 +29,7 @@ func TestDoctorNamesABalancerThatEndsTLS(t *testing.T) {
 	}
 }
 
-func TestAnAgentThatHangsMustBeRestarted(t *testing.T) {
+func TestDoctorAdvisesRestartingHungAgent(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "pam")
 	listener, err := net.Listen("unix", socket) // it never accepts

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/finding"
 )
 
-func TestPolicyThatExpiresSoonIsFound(t *testing.T) {
+func TestDoctorReportsExpiringOrExpiredPolicy(t *testing.T) {
 	chain := brokertest.New(t, nil).Chain
 	expires := chain.Current().Expires.Std()
 	for before, want := range map[time.Duration]string{15 * 24 * time.Hour: "",
@@ -28,7 +28,7 @@ func TestPolicyThatExpiresSoonIsFound(t *testing.T) {
 	}
 }
 
-func TestPAMThatLetsAnAccountPassIsFound(t *testing.T) {
+func TestDoctorReportsPAMStackThatAllowsLoginWithoutGrant(t *testing.T) {
 	for says, want := range map[error]int{nil: 1, errors.New("permission denied"): 0} {
 		p := HostState{Account: func(string, string) error { return says }}
 		if got := p.checkPAM("login", "postgres"); len(got) != want {
@@ -37,7 +37,7 @@ func TestPAMThatLetsAnAccountPassIsFound(t *testing.T) {
 	}
 }
 
-func TestOneLineRemovesControlCharacters(t *testing.T) {
+func TestControlCharactersAreRemovedFromToolOutput(t *testing.T) {
 	for output, want := range map[string]string{"a\nb\x1b[2J": "a b [2J", "\xff": "?", "a\x7fb": "a b",
 		" plain ": " plain "} {
 		if got := oneLine(output); got != want {
@@ -47,7 +47,7 @@ func TestOneLineRemovesControlCharacters(t *testing.T) {
 }
 
 // The finding names the line of host.yaml.
-func TestUnreadableSettingsAreFound(t *testing.T) {
+func TestDoctorReportsInvalidHostYAMLWithLineNumber(t *testing.T) {
 	p := HostState{Unread: errors.New("not enrolled"), Now: time.Now,
 		Settings: errors.New("/etc/pim-ssh/host.yaml:3:5: unknown field")}
 	got := CheckEnforcement(t.Context(), p).Findings

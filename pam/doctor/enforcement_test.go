@@ -59,7 +59,7 @@ func wantReport(o *ostest.OS, p HostState, mode string, want ...string) {
 }
 
 // The real sshd, visudo and cvtsudoers read what enforce wrote.
-func TestCheckEnforcement(t *testing.T) {
+func TestDoctorPassesCleanEnforcingHostAndReportsTampering(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"an enforcing host": func(o *ostest.OS) {
 			p := enforced(o)
@@ -86,7 +86,7 @@ func TestCheckEnforcement(t *testing.T) {
 	})
 }
 
-func TestCheckEnforcementWithLittleToCheck(t *testing.T) {
+func TestDoctorReportsAnUnreadablePasswdFileOnAnEnforcingHost(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"an observing host": func(o *ostest.OS) { wantReport(o, enrolled(o, nil), "observing") },
 		"accounts cannot be read": func(o *ostest.OS) {
@@ -98,7 +98,7 @@ func TestCheckEnforcementWithLittleToCheck(t *testing.T) {
 	})
 }
 
-func TestACheckThatCannotFinishIsAFinding(t *testing.T) {
+func TestDoctorReportsCheckThatCannotFinishAsFinding(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"the package tool fails without a word": func(o *ostest.OS) {
 			p := enrolled(o, nil)

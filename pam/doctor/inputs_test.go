@@ -31,7 +31,7 @@ func withIncludes(o *ostest.OS) HostState {
 	return p
 }
 
-func TestHashInputs(t *testing.T) {
+func TestHashOfHostConfigChangesOnlyWhenSomethingThatIsCheckedChanges(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"it changes with what the checks depend on, and only then": func(o *ostest.OS) {
 			p := withIncludes(o)

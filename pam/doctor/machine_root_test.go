@@ -15,7 +15,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestRunOfASmallVMIsFullOnlyWhenItIsNearlyFull(t *testing.T) {
+func TestDiskSpaceCheckReportsSmallRunDirOnlyWhenNearlyFull(t *testing.T) {
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=46m"); err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func TestRunOfASmallVMIsFullOnlyWhenItIsNearlyFull(t *testing.T) {
 	}
 }
 
-func TestGroupLookupMattersOnlyIfARoleGivesGroups(t *testing.T) {
+func TestMissingSystemdNSSModuleIsReportedOnlyIfARoleGivesGroups(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
 		role.Groups = []policy.UnixGroup{"adm"}

@@ -6,7 +6,7 @@ import (
 )
 
 // Following a hint drops no source, and ends the finding.
-func TestHintsAboutNsswitchStartFromTheHostsOwnLine(t *testing.T) {
+func TestNsswitchHintKeepsExistingSourcesAndFixesFinding(t *testing.T) {
 	check := func(line string) []Finding {
 		if strings.HasPrefix(line, "sudoers") {
 			return verifySudoSource("conf", [][]string{strings.Fields(line)})

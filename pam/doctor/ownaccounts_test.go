@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-func TestSSHDRefusesEveryOwnAccount(t *testing.T) {
+func TestSSHDConfigThatRefusesEveryPersonalAccountIsReported(t *testing.T) {
 	dir := t.TempDir()
 	key := filepath.Join(dir, "key")
 	config := filepath.Join(dir, "config")

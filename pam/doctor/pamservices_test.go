@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/hosttest/ostest"
 )
 
-func TestPAMLinesThatEndAPhase(t *testing.T) {
+func TestPAMLinesThatCanSkipOurModuleAreReported(t *testing.T) {
 	const account, session = "account required pam_pim.so", "session required pam_pim.so"
 	for sentence, c := range map[string]struct {
 		phase   string
@@ -52,7 +52,7 @@ func TestPAMLinesThatEndAPhase(t *testing.T) {
 	}
 }
 
-func TestRHELsOwnLinesEndNoPhaseForOthers(t *testing.T) {
+func TestRHELDefaultPAMLinesAreNotReportedAsBypass(t *testing.T) {
 	ours := pamLine{"/etc/pam.d/system-auth", "account required pam_pim.so"}
 	deny := "account required pam_deny.so"
 	for sentence, c := range map[string]struct {
@@ -76,7 +76,7 @@ func TestRHELsOwnLinesEndNoPhaseForOthers(t *testing.T) {
 	}
 }
 
-func TestVerifyPAM(t *testing.T) {
+func TestMissingOrMisplacedPAMLinesForOurModuleAreReported(t *testing.T) {
 	const (
 		dir              = "/etc/pam.d/"
 		account, session = "account required pam_pim.so\n", "session required pam_pim.so\n"

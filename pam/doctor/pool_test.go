@@ -12,7 +12,7 @@ import (
 	"pim-ssh/pam/finding"
 )
 
-func TestFindingsOfPools(t *testing.T) {
+func TestDoctorReportsOldTokenExpiringImageOrUnsafeFilesOnAPoolHost(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	now := statement.TimeOf(time.Now())
 	for _, c := range []struct {
@@ -45,7 +45,7 @@ func TestFindingsOfPools(t *testing.T) {
 	}
 }
 
-func TestAFailedRenewalIsAFindingAndFailsLoginsToAnOldAddress(t *testing.T) {
+func TestDoctorReportsThatAPoolHostFailedToRenewItsEnrolment(t *testing.T) {
 	for oldAddress, fails := range map[string]finding.Parts{"": "", "10.1.0.7": "logins"} {
 		pool := Pool{RenewalError: "no broker answers", OldAddress: oldAddress}
 		found := finished(checkPool(t.Context(), HostState{Pool: pool, Now: time.Now}))

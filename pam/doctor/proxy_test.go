@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/uplink/uplinktest"
 )
 
-func TestDoctorNamesAProxyThatRefusesThePort(t *testing.T) {
+func TestDoctorReportsProxyThatRefusesBrokerPort(t *testing.T) {
 	proxy := proxytest.Start(t, "ConnectPort 443")
 	var host HostState
 	host.Chain = brokertest.New(t, nil).Chain

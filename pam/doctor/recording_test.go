@@ -34,7 +34,7 @@ func putFile(t *testing.T, path, text string) {
 }
 
 // The real sshd reads each configuration.
-func TestSSHDSettingsThatSpoilARecording(t *testing.T) {
+func TestSSHDSettingsThatBreakRecordingAreReported(t *testing.T) {
 	dir := t.TempDir()
 	key := filepath.Join(dir, "key")
 	config := filepath.Join(dir, "config")
@@ -64,7 +64,7 @@ func TestSSHDSettingsThatSpoilARecording(t *testing.T) {
 	}
 }
 
-func TestPAMEnvThatSpoilsARecording(t *testing.T) {
+func TestPAMEnvSettingsThatBreakRecordingAreReported(t *testing.T) {
 	conf := filepath.Join(t.TempDir(), "pam_env.conf")
 	const sshdFile, shared = configfiles.PAMDir + "/sshd", configfiles.PAMDir + "/common-session"
 	for _, c := range []struct{ file, options, text, where string }{
@@ -84,7 +84,7 @@ func TestPAMEnvThatSpoilsARecording(t *testing.T) {
 	}
 }
 
-func TestConfinedLoginsAreNotRecorded(t *testing.T) {
+func TestSELinuxConfinedAccountsAreReportedAsUnrecordable(t *testing.T) {
 	dir := t.TempDir()
 	putFile(t, dir+"/config", "SELINUX=enforcing\nSELINUXTYPE=targeted\n")
 	putFile(t, dir+"/targeted/seusers", "# generated\nroot:unconfined_u:s0-s0:c0.c1023\n__default__:user_u:s0\n")
@@ -93,7 +93,7 @@ func TestConfinedLoginsAreNotRecorded(t *testing.T) {
 	}
 }
 
-func TestShellsThatRefuseTheRecorder(t *testing.T) {
+func TestRestrictedShellsAreReportedAsBreakingRecording(t *testing.T) {
 	for shell, want := range map[string]string{"/bin/bash": "", "": "", "/bin/rbash": "recorder_overruled git",
 		"/usr/bin/git-shell": "recorder_overruled git"} {
 		got := checkRecordedShell(login{name: "git", passwd: "git:x:900:900::/srv/git:" + shell})

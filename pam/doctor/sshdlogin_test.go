@@ -15,7 +15,7 @@ import (
 )
 
 // The real sshd reads each configuration. It refuses root if it does so from every origin.
-func TestSSHDSettingsThatRefuseALogin(t *testing.T) {
+func TestSSHDSettingsThatLockOutRoleAccountAreReported(t *testing.T) {
 	dir := t.TempDir()
 	key := filepath.Join(dir, "key")
 	config := filepath.Join(dir, "config")

@@ -35,7 +35,7 @@ func writing(text string, paths ...string) func(*ostest.OS) {
 
 func unreadable(path string) func(*ostest.OS) { return func(o *ostest.OS) { o.MakeUnreadable(path) } }
 
-func TestWhatFollowsOurSudoersFile(t *testing.T) {
+func TestSudoersContentReadAfterOurDropInIsReported(t *testing.T) {
 	const file, dir = configfiles.SudoersFile, "/etc/sudoers.d/"
 	check := func(*ostest.OS) []Finding { return verifySudoers(file, configfiles.SudoersDropIn) }
 	ostest.Run(t, ostest.Cases{
@@ -56,7 +56,7 @@ func TestWhatFollowsOurSudoersFile(t *testing.T) {
 	})
 }
 
-func TestOtherSourcesOfSudoRules(t *testing.T) {
+func TestSudoRuleSourcesOtherThanSudoersAreReported(t *testing.T) {
 	const conf, rs = "/etc/sudo.conf", configfiles.SudoersRSFile
 	check := func(*ostest.OS) []Finding { return verifySudoSources() }
 	ostest.Run(t, ostest.Cases{
@@ -71,7 +71,7 @@ func TestOtherSourcesOfSudoRules(t *testing.T) {
 	})
 }
 
-func TestFilesAmongTheRulesOfGrants(t *testing.T) {
+func TestStrayFilesInGrantSudoRulesDirectoryAreReported(t *testing.T) {
 	const dir = configfiles.GrantRulesDir + "/"
 	check := func(*ostest.OS) []Finding { return verifyRuleFiles(configfiles.GrantRulesDir, openWindows) }
 	ostest.Run(t, ostest.Cases{

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-func TestSudoRulesOfAHost(t *testing.T) {
+func TestSudoRuleCheckHandlesParseFailuresOfClassicSudoAndSudoRS(t *testing.T) {
 	const grant, later = configfiles.GrantRulesDir + "/g-1", "/etc/sudoers.d/zzz"
 	with := func(sudo sudoers.Tools) func(*ostest.OS) []Finding {
 		return func(o *ostest.OS) []Finding { return checkerOf(configfiles.Plan{}).verifySudoRules(o.Context(), sudo) }

@@ -18,7 +18,7 @@ import (
 )
 
 // Only exemptions and rules with an end may follow our deny rule. Anything may come before it.
-func TestSudoRulesAfterOurDeny(t *testing.T) {
+func TestOnlyExemptOrExpiringSudoRulesMayFollowOurDenyRule(t *testing.T) {
 	const deny = `{"User_List":[{"username":"ALL"},{"userid":0,"negated":true}],` +
 		`"Cmnd_Specs":[{"runasusers":[{"username":"ALL"}],"Commands":[{"command":"ALL","negated":true}]}]}`
 	rule := func(who, options string) string {
@@ -56,7 +56,7 @@ func TestSudoRulesAfterOurDeny(t *testing.T) {
 }
 
 // A rule after our deny rule helps only people who may hold a grant, because PAM refuses service accounts.
-func TestSudoRuleAfterOurDenyForServiceAccounts(t *testing.T) {
+func TestRuleAfterOurDenyRuleBlocksSudoUnlessItIsForServiceAccounts(t *testing.T) {
 	p := checkerOf(configfiles.Plan{People: []statement.Account{"alice"}})
 	for users, want := range map[string]finding.Parts{
 		`{"username":"alice"}`: "sudo", `{"username":"monitor"}`: "", `{"username":"monitor"},{"username":"alice"}`: "sudo",
@@ -72,7 +72,7 @@ func TestSudoRuleAfterOurDenyForServiceAccounts(t *testing.T) {
 	}
 }
 
-func TestWideningSudoDefaults(t *testing.T) {
+func TestSudoDefaultsThatWidenGrantsAreReported(t *testing.T) {
 	for line, isReported := range map[string]bool{
 		"Defaults env_reset": false, "Defaults !env_reset": true, "Defaults setenv": true, "Defaults use_pty": false,
 		`Defaults env_keep += "LANG LC_ALL"`: false, `Defaults env_keep += "LANG LD_PRELOAD"`: true,
@@ -104,7 +104,7 @@ func ids(found []Finding) []string {
 }
 
 // Our Defaults for all commands override all others except later ones for commands.
-func TestSudoDefaultsThatSkipPAM(t *testing.T) {
+func TestSudoDefaultsThatSkipPAMAreReported(t *testing.T) {
 	const ours = `{"Binding":[{"command":"ALL"}],` +
 		`"Options":[{"pam_acct_mgmt":true},{"pam_session":true},{"pam_service":"sudo"}]}`
 	const off = `{"Binding":[{"command":"/bin/sh"}],"Options":[{"pam_session":false}]}`
@@ -133,7 +133,7 @@ func TestSudoDefaultsThatSkipPAM(t *testing.T) {
 }
 
 // Rules before our deny rule have an effect again once the host no longer enforces. Root's own rule always has.
-func TestIneffectiveRules(t *testing.T) {
+func TestSudoRulesDisabledByOurDenyRuleAreListed(t *testing.T) {
 	const deny = `{"User_List":[{"username":"ALL"},{"userid":0,"negated":true}],` +
 		`"Cmnd_Specs":[{"runasusers":[{"username":"ALL"}],"Commands":[{"command":"ALL","negated":true}]}]}`
 	rule := func(who string) string {
@@ -151,7 +151,7 @@ func TestIneffectiveRules(t *testing.T) {
 }
 
 // The agent keeps earlier findings for the parts that an unread finding names.
-func TestLineThatSudoSkipsKeepsNoFindingAlive(t *testing.T) {
+func TestSudoersSyntaxErrorPreservesEarlierFindingsExceptWithSudoRS(t *testing.T) {
 	for basic, want := range map[bool]finding.Parts{true: "", false: "sudo sudo_rules"} {
 		if got := refusedLine(sudoers.Tools{Basic: basic}, errors.New("syntax error")); got.Withholds != want {
 			t.Errorf("basic %v: %+v", basic, got)
@@ -159,7 +159,7 @@ func TestLineThatSudoSkipsKeepsNoFindingAlive(t *testing.T) {
 	}
 }
 
-func TestRuleForAnUnlistedAccountWithholdsSudoIfADirectoryMayHaveIt(t *testing.T) {
+func TestSudoersRuleForAnUnknownAccountBlocksSudoIfAnSSOUserMayOwnIt(t *testing.T) {
 	for _, c := range []struct {
 		account      string
 		hasDirectory bool
@@ -172,7 +172,7 @@ func TestRuleForAnUnlistedAccountWithholdsSudoIfADirectoryMayHaveIt(t *testing.T
 	}
 }
 
-func TestOnlyAPolicyWithCustodiansExemptsTheirRule(t *testing.T) {
+func TestBreakglassSudoRuleIsExemptOnlyIfPolicyHasCustodians(t *testing.T) {
 	rule := func(account string) sudoers.Spec { return sudoers.Spec{Users: []sudoers.Item{{"username": account}}} }
 	with := checkerOf(configfiles.Plan{Breakglass: &policy.Breakglass{}})
 	without := checkerOf(configfiles.Plan{})

@@ -13,7 +13,7 @@ import (
 
 // Grants end while the host is checked. A rule file whose window file is gone meanwhile is no finding; a finding would
 // end everybody's sessions.
-func TestThreatGrantsThatEndDuringACheckAreNoFinding(t *testing.T) {
+func TestThreat_GrantThatEndsDuringACheckDoesNotCauseAFinding(t *testing.T) {
 	rules := t.TempDir()
 	windows := t.TempDir()
 	file := func(n int) string { return filepath.Join(rules, fmt.Sprintf("g-%04d", n)) }
@@ -54,7 +54,7 @@ func TestThreatGrantsThatEndDuringACheckAreNoFinding(t *testing.T) {
 }
 
 // libpam ignores case. A line that ends a phase before ours must be found in any case.
-func TestThreatPAMLinesInCapitalsAreFound(t *testing.T) {
+func TestThreat_PAMLinesInCapitalsAreFound(t *testing.T) {
 	dir := t.TempDir()
 	for sentence, c := range map[string]struct {
 		text    string
@@ -88,7 +88,7 @@ func TestThreatPAMLinesInCapitalsAreFound(t *testing.T) {
 }
 
 // pam_systemd before our line, with another control or path, moves sessions out of their grant's unit.
-func TestThreatOtherLinesThatMoveSessionsAreFound(t *testing.T) {
+func TestThreat_MisplacedPAMSystemdLinesAreFoundInAnyForm(t *testing.T) {
 	ours := []string{"session required pam_pim.so", "session [success=1 default=ignore] pam_pim.so inside",
 		"session optional pam_systemd.so"}
 	if !hasInsideLines(ours) || !hasInsideLines(ours[:2]) {
@@ -105,7 +105,7 @@ func TestThreatOtherLinesThatMoveSessionsAreFound(t *testing.T) {
 }
 
 // sudo.conf and nsswitch.conf name another policy source in a form that sudo accepts.
-func TestThreatOtherSudoPolicySourcesAreFound(t *testing.T) {
+func TestThreat_OtherSudoPolicySourcesAreFound(t *testing.T) {
 	for text, want := range map[string]int{
 		"Plugin sudoers_policy sudoers.so\nPlugin sudoers_io sudoers.so\nSet disable_coredump false\n": 0,
 		"plugin sudoers_policy /tmp/x.so\n":                  1,

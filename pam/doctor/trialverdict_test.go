@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestADamagedEnrolmentCannotEnforceButAMissingOneCan(t *testing.T) {
+func TestDryRunOfEnforcementRefusesADamagedEnrolmentButNotAMissingOne(t *testing.T) {
 	p := HostState{Platform: configfiles.Debian(), AgentDir: t.TempDir(), Now: time.Now}
 	p.TryStack = func(_, _, _ string) error { return nil }
 	refuses := func() bool {

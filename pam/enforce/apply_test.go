@@ -73,7 +73,7 @@ func wantFiles(o *ostest.OS, want map[string]string) {
 	}
 }
 
-func TestEnforceObserveAndRelease(t *testing.T) {
+func TestReleasingAHostRestoresEveryFileThatEnforcementChanged(t *testing.T) {
 	ostest.Run(t, ostest.Cases{"release restores every file": func(o *ostest.OS) {
 		o.StartSystemd()
 		o.Write(configfiles.EnforcingDir+".new/alice", "") // from a run that was killed
@@ -105,7 +105,7 @@ func TestEnforceObserveAndRelease(t *testing.T) {
 	}})
 }
 
-func TestFirstEnforcementIsRefusedBeforeAnyChange(t *testing.T) {
+func TestFirstEnforcementChangesNothingIfAPreconditionFails(t *testing.T) {
 	refused := func(want string, spoil func(*ostest.OS, *Host)) func(*ostest.OS) {
 		return func(o *ostest.OS) {
 			o.StartSystemd()
@@ -182,7 +182,7 @@ func TestFirstEnforcementIsAllOrNothing(t *testing.T) {
 	})
 }
 
-func TestLaterEnforcementFollowsThePolicy(t *testing.T) {
+func TestReapplyingEnforcementUpdatesHostFilesToMatchTheNewPolicy(t *testing.T) {
 	const oldName, oldKeys = configfiles.EnforcingDir + "/deploy", configfiles.OwnKeysDir + "/leaver"
 	enforcing := func(o *ostest.OS) Host {
 		o.Write(oldName, "")
@@ -235,7 +235,7 @@ func TestLaterEnforcementFollowsThePolicy(t *testing.T) {
 	})
 }
 
-func TestLaterEnforcementReportsEveryFailure(t *testing.T) {
+func TestReapplyingEnforcementReportsEveryStepThatFails(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"all steps fail": func(o *ostest.OS) {
 			o.StartSystemd()
@@ -265,7 +265,7 @@ func TestLaterEnforcementReportsEveryFailure(t *testing.T) {
 	})
 }
 
-func TestReleaseReportsEveryFailure(t *testing.T) {
+func TestUndoingEnforcementReportsEveryStepThatFails(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"all steps fail": func(o *ostest.OS) {
 			addMadeAccount(o, "zoe", "")
@@ -296,7 +296,7 @@ func TestReleaseReportsEveryFailure(t *testing.T) {
 }
 
 // The module treats a state directory that it cannot read as present, and Enforcing must agree.
-func TestStateDirectory(t *testing.T) {
+func TestHostCountsAsEnforcingIfItsStateDirectoryIsUnreadable(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"unreadable": func(o *ostest.OS) {
 			o.MakeUnreadable("/var/lib/pim-ssh")

@@ -63,7 +63,7 @@ func setAge(o *ostest.OS, age time.Duration, paths ...string) {
 	}
 }
 
-func TestAuthselectSelectsACopyWithOurLines(t *testing.T) {
+func TestEnforcementAddsOurPAMLinesToACopyOfTheAuthselectProfile(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"enforce and release": func(o *ostest.OS) {
 			o.WantFindings(rhelHost(o).verifyAuthselect(), "file_changed "+nsswitchFile, "file_changed "+systemAuth)
@@ -127,7 +127,7 @@ func TestAuthselectSelectsACopyWithOurLines(t *testing.T) {
 }
 
 // authselect would overwrite the administrator's changes.
-func TestAuthselectDoesNotRunOverEditedFiles(t *testing.T) {
+func TestAuthselectDoesNotOverwriteHandEditedFiles(t *testing.T) {
 	const edit = "account required pam_access.so\n"
 	inPlace := func(prepare func(*ostest.OS)) func(*ostest.OS) {
 		return func(o *ostest.OS) {
@@ -164,7 +164,7 @@ func TestAuthselectDoesNotRunOverEditedFiles(t *testing.T) {
 	})
 }
 
-func TestOurProfileFollowsItsBase(t *testing.T) {
+func TestOurAuthselectProfileFollowsChangesToItsBaseProfile(t *testing.T) {
 	const added = "auth required pam_faillock.so\n"
 	ostest.Run(t, ostest.Cases{
 		"a change counts once authselect has run": func(o *ostest.OS) {
@@ -221,7 +221,7 @@ func TestOurProfileFollowsItsBase(t *testing.T) {
 	})
 }
 
-func TestAuthselectFailures(t *testing.T) {
+func TestAuthselectAndProfileWriteFailuresAreReported(t *testing.T) {
 	frozen := func(host func(*ostest.OS) Host, act func(*ostest.OS, Host) error, paths ...string) func(*ostest.OS) {
 		return func(o *ostest.OS) {
 			o.Write(userManagerStack, baseStack)
@@ -255,7 +255,7 @@ func TestAuthselectFailures(t *testing.T) {
 	})
 }
 
-func TestUserManagersCallTheModuleOnRHEL(t *testing.T) {
+func TestSystemdUserPAMStackCallsOurModuleOnRHEL(t *testing.T) {
 	calls := func(o *ostest.OS) {
 		h := rhelHost(o)
 		before := o.Files()

@@ -25,7 +25,7 @@ func custodiansHost(o *ostest.OS) Host {
 	return h
 }
 
-func TestBreakglassIsWrittenAndRemoved(t *testing.T) {
+func TestBreakglassAccountIsCreatedAndRemovedWithPolicyCustodians(t *testing.T) {
 	const runtimeUnit = "/run/systemd/system/pim-breakglass@.service"
 	ostest.Run(t, ostest.Cases{
 		"a second run changes nothing": func(o *ostest.OS) {
@@ -79,7 +79,7 @@ func TestBreakglassIsWrittenAndRemoved(t *testing.T) {
 }
 
 // Somebody else's account of that name must not get the custodians' sudo rule, and must not be removed.
-func TestAccountNamedBreakglass(t *testing.T) {
+func TestSomebodyElsesAccountNamedBreakglassIsLeftAlone(t *testing.T) {
 	const theirs = "breakglass:x:1001:1001:Somebody:/home/b:/bin/bash\n"
 	wantTaken := func(o *ostest.OS, h Host) {
 		o.Helper()
@@ -105,7 +105,7 @@ func TestAccountNamedBreakglass(t *testing.T) {
 	})
 }
 
-func TestVerifyBreakglassFindsEachChange(t *testing.T) {
+func TestEveryChangeToTheBreakGlassSetupIsDetected(t *testing.T) {
 	loaded := func(fragment string, stale bool, dropIns ...string) map[string]any {
 		return map[string]any{"FragmentPath": fragment, "NeedDaemonReload": stale, "DropInPaths": dropIns}
 	}
@@ -162,7 +162,7 @@ func TestVerifyBreakglassFindsEachChange(t *testing.T) {
 	})
 }
 
-func TestCustodianLinesBeginTheirPhases(t *testing.T) {
+func TestBreakglassPAMLinesAreInsertedFirstInTheirPhases(t *testing.T) {
 	account := configfiles.CustodianLine("account")
 	session := configfiles.CustodianLine("session")
 	ostest.Run(t, ostest.Cases{

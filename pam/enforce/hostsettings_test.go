@@ -17,7 +17,7 @@ import (
 )
 
 // sshd itself says what holds for root, with our drop-in before the administrator's settings.
-func TestAdministratorsSSHDSettingsStay(t *testing.T) {
+func TestSSHDDropInKeepsAdministratorsSettingsWherePossible(t *testing.T) {
 	dir := t.TempDir()
 	key := filepath.Join(dir, "key")
 	file := filepath.Join(dir, "sshd_config")
@@ -71,7 +71,7 @@ func TestAdministratorsSSHDSettingsStay(t *testing.T) {
 	}
 }
 
-func TestListedKeysLeaveTheAdministratorsMethods(t *testing.T) {
+func TestRestrictingLoginKeysKeepsAdministratorsAuthenticationMethods(t *testing.T) {
 	h := Host{Plan: configfiles.Plan{ListedKeys: &configfiles.ListedKeys{Keys: map[statement.Account][]statement.Key{"alice": nil}}}}
 	methods := func(value, match string) sshd.Directive {
 		return sshd.Directive{Keyword: "authenticationmethods", Value: value, Match: match}
@@ -96,7 +96,7 @@ func TestListedKeysLeaveTheAdministratorsMethods(t *testing.T) {
 }
 
 // Our settings for certificates would mix with the administrator's, so that sshd would not ask the agent.
-func TestOwnAccountsStayClosedBesideAnotherCA(t *testing.T) {
+func TestLoginsToPersonalAccountsStayDisabledIfSSHDTrustsAnotherCA(t *testing.T) {
 	beside := func(lines string, opens bool) func(*ostest.OS) {
 		return func(o *ostest.OS) {
 			h := dbHost(o)
@@ -117,7 +117,7 @@ func TestOwnAccountsStayClosedBesideAnotherCA(t *testing.T) {
 	})
 }
 
-func TestWhichOfTheAdministratorsSettingsCount(t *testing.T) {
+func TestOnlyGlobalSSHDSettingsCountAsAdministratorsChoice(t *testing.T) {
 	own := sshd.Config{{Keyword: "loglevel", Value: "DEBUG", Match: "User alice"},
 		{Keyword: "banner", Value: "debug.txt"},
 		{Keyword: "authenticationmethods", Value: "password", Match: "User sftp"}}

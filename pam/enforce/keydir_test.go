@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestKeysStayUntilSSHDHasReloaded(t *testing.T) {
+func TestOldKeyFilesAreRemovedOnlyAfterSSHDReloadSucceeds(t *testing.T) {
 	for _, files := range []map[statement.Account]string{nil, {"bob": "key\n"}} {
 		d := keyDir{path: t.TempDir(), files: files}
 		old := filepath.Join(d.path, "alice")

@@ -33,9 +33,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestWriteFileKilledAtEachSystemCall checks that a file of sudo or sshd is either old or new after a kill, with its
-// mode, and that neither program reads a file left beside it.
-func TestWriteFileKilledAtEachSystemCall(t *testing.T) {
+// TestWriteFileIsAtomicWhenKilledAtAnySystemCall checks that a file of sudo or sshd is either old or new after a kill,
+// with its mode, and that neither program reads a file left beside it.
+func TestWriteFileIsAtomicWhenKilledAtAnySystemCall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zz-pim-ssh")
 	saw := map[bool]int{}
 	killed := killtest.AtEachSystemCall(t, writerEnv+"="+path, func(n int) {

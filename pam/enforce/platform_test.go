@@ -19,7 +19,7 @@ func changeRoot(o *ostest.OS) {
 	o.Cleanup(func() { o.Must(old.Chdir(), unix.Chroot("."), old.Close()) })
 }
 
-func TestSystemLayout(t *testing.T) {
+func TestPlatformIsDetectedFromTheInstalledTools(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"the tools decide the platform": func(o *ostest.OS) {
 			changeRoot(o)

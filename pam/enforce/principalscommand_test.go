@@ -15,7 +15,7 @@ import (
 )
 
 // The real sshd reads our drop-in beside the administrator's commands, as with Google's OS Login.
-func TestOurBlocksOverrideGlobalCommandsForKeysAndPrincipals(t *testing.T) {
+func TestOurSSHDMatchBlocksOverrideGlobalKeyAndPrincipalCommands(t *testing.T) {
 	dir := t.TempDir()
 	key := filepath.Join(dir, "key")
 	config := filepath.Join(dir, "config")

@@ -10,7 +10,7 @@ import (
 )
 
 // Earlier releases wrote these texts into /etc, and this one recognises its own changes by them.
-func TestMarksInEtcKeepTheirReleasedText(t *testing.T) {
+func TestCommentsThatMarkOurChangesInEtcAreTheSameAsInOlderReleases(t *testing.T) {
 	const header = "# Written by pim-hostd enforce; pim-hostd observe takes it away.\n\n"
 	if text := (Host{Plan: configfiles.Plan{Platform: configfiles.Debian()}}).userManagerOverride(); !strings.HasPrefix(text, header) {
 		t.Errorf("the PAM service of user managers:\n%s", text)

@@ -12,7 +12,7 @@ const cronDeny = "/etc/cron.deny"
 
 // Somebody in a session of a role's account makes it linger, again and again. This must not stop grants or end
 // sessions.
-func TestThreatLingeringAccountsStopNothing(t *testing.T) {
+func TestThreat_EnablingLingerDoesNotStopGrantsOrSessions(t *testing.T) {
 	ostest.Run(t, ostest.Cases{"only doctor mentions it": func(o *ostest.OS) {
 		h := dbHost(o)
 		o.Must(h.lockSchedulers(o.Context()))
@@ -28,7 +28,7 @@ func cronHost(o *ostest.OS) Host {
 	return dbHost(o)
 }
 
-func TestCronAndAtRefuseGrantOnlyAccounts(t *testing.T) {
+func TestAccountsThatNeedAGrantCannotScheduleCronOrAtJobs(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"the administrator's lines stay": func(o *ostest.OS) {
 			o.Write(cronDeny, "postgres\nguest")
@@ -93,7 +93,7 @@ func TestCronAndAtRefuseGrantOnlyAccounts(t *testing.T) {
 	})
 }
 
-func TestSchedulerFailures(t *testing.T) {
+func TestCronAndAtDenyFileFailuresAreReported(t *testing.T) {
 	fails := func(want string, spoil func(*ostest.OS)) func(*ostest.OS) {
 		return func(o *ostest.OS) {
 			spoil(o)

@@ -18,7 +18,7 @@ const (
 	systemdLine = "session optional pam_systemd.so\n"
 )
 
-func TestModuleLinesOnDebian(t *testing.T) {
+func TestOurPAMLinesAreInstalledThroughPAMAuthUpdateOnDebian(t *testing.T) {
 	const enable, session = "pam-auth-update --package --enable pim-ssh", "/etc/pam.d/common-session"
 	ostest.Run(t, ostest.Cases{
 		"the tool runs only when the mode changes": func(o *ostest.OS) {
@@ -63,7 +63,7 @@ func TestModuleLinesOnDebian(t *testing.T) {
 	})
 }
 
-func TestLinesInTheStacksOfServices(t *testing.T) {
+func TestPAMServiceFilesAreEditedOnlyAsNeededAndKeepTheirMode(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"only services get the line before pam_systemd": func(o *ostest.OS) {
 			others := []string{"/etc/pam.d/systemd-user", "/etc/pam.d/common-x", "/etc/pam.d/login.orig"}

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/hosttest/ostest"
 )
 
-func TestSSHDIsReloadedWhenItMustBe(t *testing.T) {
+func TestSSHDIsReloadedAfterChangeOrFailedReloadOrOnRootsRequest(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"by the agent only after a change, by root always": func(o *ostest.OS) {
 			o.StartSystemd()
@@ -55,7 +55,7 @@ func TestSSHDIsReloadedWhenItMustBe(t *testing.T) {
 	})
 }
 
-func TestFilesForSSHD(t *testing.T) {
+func TestSSHDDropInMatchesModeAndFeaturesOfInstalledSSHD(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"they are as private as sshd_config": func(o *ostest.OS) {
 			for _, mode := range []os.FileMode{0o600, 0o644} {

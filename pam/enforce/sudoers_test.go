@@ -15,7 +15,7 @@ import (
 )
 
 // An error would keep the names of accounts that the policy has released, and so lock them out.
-func TestLineThatSudoSkipsStopsOnlyAFirstEnforcement(t *testing.T) {
+func TestWithSudoRSASudoersSyntaxErrorStopsOnlyTheFirstEnforcement(t *testing.T) {
 	sudo := sudoers.Tools{Visudo: "/usr/sbin/visudo", Sudoers: filepath.Join(t.TempDir(), "sudoers")}
 	if err := os.WriteFile(sudo.Sudoers, []byte("alice ALL=(ALL\n"), 0o440); err != nil {
 		t.Fatal(err)

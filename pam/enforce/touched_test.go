@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestTouchedHasOnlyWhatThisProcessWrote(t *testing.T) {
+func TestListOfChangedFilesHasOnlyThoseThatThisProcessChanged(t *testing.T) {
 	dir := t.TempDir()
 	ours := filepath.Join(dir, "new/ours")
 	same := filepath.Join(dir, "same")

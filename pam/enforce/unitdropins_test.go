@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestOnlyDropInsThatChangeStartOrEndOverruleTheSessionUnit(t *testing.T) {
+func TestOnlyDropInsThatChangeBreakglassUnitStartOrStopAreReported(t *testing.T) {
 	unit := configfiles.Plan{Platform: configfiles.Debian(), Breakglass: &policy.Breakglass{Longest: 60}}.BreakglassUnit()
 	const all, ours = "service.d/x.conf", "pim-breakglass@.service.d/x.conf"
 	for sentence, c := range map[string]struct {

@@ -25,7 +25,7 @@ func postgresHost(o *ostest.OS) Host {
 	return withAccounts(o, h)
 }
 
-func TestUserManagersAreMaskedAndRestored(t *testing.T) {
+func TestSystemdUserManagersAreMaskedAndLaterRestored(t *testing.T) {
 	const mask, unmask = "systemctl mask " + postgresManager, "systemctl unmask " + postgresManager
 	const linger, start = "loginctl enable-linger postgres", "systemctl start --no-block " + postgresManager
 	ostest.Run(t, ostest.Cases{
@@ -190,7 +190,7 @@ func TestUserServicesStopOnlyWhenRootAsks(t *testing.T) {
 }
 
 // What could not be undone stays in the undo file, so that the next run tries again.
-func TestUserManagerFailures(t *testing.T) {
+func TestFailedChangesToSystemdUserManagersAreReportedAndRetried(t *testing.T) {
 	locked := func(o *ostest.OS) Host {
 		o.Write(postgresLingers, "")
 		h := postgresHost(o)

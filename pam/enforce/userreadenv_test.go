@@ -4,7 +4,7 @@ package enforce
 
 import "testing"
 
-func TestUserReadenvIsTurnedOffAndTakenBack(t *testing.T) {
+func TestPAMUserReadenvIsTurnedOffAndRestored(t *testing.T) {
 	const before = "# user_readenv=1 is Debian's\nsession required pam_env.so user_readenv=0\n" +
 		"session required pam_env.so \\\n\tuser_readenv=1 envfile=/etc/default/locale # [1]"
 	const want = "# user_readenv=1 is Debian's\nsession required pam_env.so user_readenv=0\n" +

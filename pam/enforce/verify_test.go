@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/hosttest/ostest"
 )
 
-func TestVerifyFindsEachChange(t *testing.T) {
+func TestEveryChangeToFilesThatEnforcementWroteIsDetected(t *testing.T) {
 	ostest.Run(t, ostest.Cases{"one at a time": func(o *ostest.OS) {
 		h := fullHost(o)
 		o.Must(h.write(o.Context(), true))
@@ -59,7 +59,7 @@ func TestVerifyFindsEachChange(t *testing.T) {
 	}})
 }
 
-func TestAccountsOfAHost(t *testing.T) {
+func TestAccountCreatedByTheAgentLosesAnyExistingAuthorizedKeys(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"other accounts": func(o *ostest.OS) {
 			o.Append("/etc/passwd", "toor:x:0:0::/:/bin/sh\nno,name:x:7:7::/:/bin/sh\n")

@@ -41,7 +41,7 @@ func TestConcurrentWritesNeverMixContent(t *testing.T) {
 
 // An operator's run with revision 3 must not finish after the agent's run with revision 4. Otherwise the new accounts
 // of revision 4 would be open until revision 5.
-func TestLockWaitsForTheOtherRun(t *testing.T) {
+func TestEnforceLockWaitsForConcurrentRun(t *testing.T) {
 	lock := filepath.Join(t.TempDir(), "lock")
 	first, err := Lock(lock)
 	if err != nil {

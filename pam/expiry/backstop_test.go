@@ -114,7 +114,7 @@ func (u backstopUnit) await(what string, done func() bool) {
 	wait.For(u.t, what, done)
 }
 
-func TestBackstopKillsTheUnitWhenItsTimerIsOverdue(t *testing.T) {
+func TestFallbackProcessKillsAGrantsUnitIfItsExpiryTimerIsOverdue(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name          string
@@ -140,7 +140,7 @@ func TestBackstopKillsTheUnitWhenItsTimerIsOverdue(t *testing.T) {
 	}
 }
 
-func TestStopSendsSIGTERMOnlyBeforeTheEnd(t *testing.T) {
+func TestStoppingAGrantsUnitSendsSIGTERMBeforeExpiryAndSIGKILLAfter(t *testing.T) {
 	for left, want := range map[time.Duration]string{time.Hour: "signal: terminated", 0: "signal: killed"} {
 		dir := t.TempDir()
 		job := exec.Command("sleep", "600")

@@ -63,7 +63,7 @@ func newHost(t *testing.T) (f *fakeSystemd, s Systemd, cgroup string) {
 		Systemctl: "/systemctl", Monotonic: func() time.Duration { return now }}, cgroup
 }
 
-func TestOpenSetsTimersThatEndTheUnit(t *testing.T) {
+func TestActivatingAGrantSetsTheTimersThatEndItsUnit(t *testing.T) {
 	if !withOwnRun(t) {
 		return
 	}
@@ -113,7 +113,7 @@ func TestOpenSetsTimersThatEndTheUnit(t *testing.T) {
 	open(shorter, "start g.service") // its timers must still end it if that fails
 }
 
-func TestOpenRefusesUnitsThatMightNotEnd(t *testing.T) {
+func TestActivatingAGrantFailsIfItsUnitMightNotEndOnTime(t *testing.T) {
 	if !withOwnRun(t) {
 		return
 	}
@@ -201,7 +201,7 @@ func TestFailedCallsToSystemdAreReported(t *testing.T) {
 	}
 }
 
-func TestCloseKillsTheUnitAndThenStopsItsTimers(t *testing.T) {
+func TestEndingAGrantKillsItsUnitBeforeStoppingItsTimers(t *testing.T) {
 	if !withOwnRun(t) {
 		return
 	}
@@ -262,7 +262,7 @@ func TestCloseKillsTheUnitAndThenStopsItsTimers(t *testing.T) {
 	}
 }
 
-func TestJobThatDoesNotEndIsAnError(t *testing.T) {
+func TestCancelledWaitForSystemdJobReturnsError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := waitForJob(ctx, unit, nil); !errors.Is(err, errUnfinished) || !errors.Is(err, context.Canceled) {
@@ -270,7 +270,7 @@ func TestJobThatDoesNotEndIsAnError(t *testing.T) {
 	}
 }
 
-func TestStemsListsGrantsWithAUnitOrATimer(t *testing.T) {
+func TestEveryGrantThatHasASystemdUnitOrTimerIsListed(t *testing.T) {
 	if !withOwnRun(t) {
 		return
 	}
@@ -286,7 +286,7 @@ func TestStemsListsGrantsWithAUnitOrATimer(t *testing.T) {
 	}
 }
 
-func TestAGrantGetsAThirdOfTheMachinesTasks(t *testing.T) {
+func TestGrantTaskLimitIsOneThirdOfMachineLimit(t *testing.T) {
 	defer func(files []string) { taskLimitFiles = files }(taskLimitFiles)
 	for limits, want := range map[string]uint64{"900 max 300 600": 100, "900 2": 300, "900 3": 1} {
 		taskLimitFiles = []string{"/nonexistent"}

@@ -34,7 +34,7 @@ func declared(t *testing.T) map[ID]string {
 }
 
 // Each id has a meaning and is raised somewhere, and nothing raises an id by a string of its own.
-func TestIDsAreThoseThatAreRaised(t *testing.T) {
+func TestEveryFindingIDIsDeclaredExplainedAndRaised(t *testing.T) {
 	files, _ := filepath.Glob("../*/*.go") // the patterns are valid
 	nested, _ := filepath.Glob("../*/*/*.go")
 	var sources strings.Builder
@@ -60,7 +60,7 @@ func TestIDsAreThoseThatAreRaised(t *testing.T) {
 	}
 }
 
-func TestSubjectDecidesWhatIsWithheld(t *testing.T) {
+func TestFindingIDAndSubjectDecideWhichAccessIsBlocked(t *testing.T) {
 	for _, c := range []struct {
 		id    ID
 		about Subject
@@ -84,7 +84,7 @@ func TestSubjectDecidesWhatIsWithheld(t *testing.T) {
 }
 
 // Root cannot accept a finding under which our own certificates or rules give more than a grant says.
-func TestWhatWidensCannotBeAccepted(t *testing.T) {
+func TestFindingsThatWidenGrantsCannotBeAccepted(t *testing.T) {
 	for id := range declared(t) {
 		for _, about := range subjects {
 			if f := NewAbout(about, id, FromSomeAddresses, "", ""); f.Kind == Widens && (f.IsAcceptable() || f.Withholds == "") {
@@ -94,7 +94,7 @@ func TestWhatWidensCannotBeAccepted(t *testing.T) {
 	}
 }
 
-func TestWhatHostYAMLCanAccept(t *testing.T) {
+func TestHostYAMLCanAcceptOnlyCertainFindings(t *testing.T) {
 	for _, c := range []struct {
 		id    ID
 		where string
@@ -110,7 +110,7 @@ func TestWhatHostYAMLCanAccept(t *testing.T) {
 	}
 }
 
-func TestKindDecidesAlertAndRepair(t *testing.T) {
+func TestKindOfAFindingDecidesWhetherItIsABypassAndCanBeRepaired(t *testing.T) {
 	for kind, want := range map[Kind]struct{ bypass, repairable bool }{
 		Written: {true, true}, Restorable: {false, true}, Widens: {true, false}, OtherWay: {true, false},
 		Unread: {}, Unfit: {}, Connection: {},
@@ -129,7 +129,7 @@ func TestRootsUserServicesBlockNoGrant(t *testing.T) {
 	}
 }
 
-func TestFindingSpoilsOnlyItsOwnRecordings(t *testing.T) {
+func TestFindingAffectsRecordingOnlyForItsOwnAccountAndKindOfSession(t *testing.T) {
 	all := New(RecorderOverruled, "sshd", "", "")
 	one := all
 	one.Account = "postgres"

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestStrangersCannotMakeAHostDialOften(t *testing.T) {
+func TestStrangersCannotMakeAHostReconnectToBrokersTooOften(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)

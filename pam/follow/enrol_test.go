@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestAHostWhoseEnrolmentIsRefusedTakesANewToken(t *testing.T) {
+func TestHostWithRefusedEnrolmentAcceptsNewToken(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)

@@ -61,7 +61,7 @@ func startFollower(m *hosttest.Machine, b *hosttest.ScriptedBroker) *testFollowe
 	return f
 }
 
-func TestWhereTheNextStreamBegins(t *testing.T) {
+func TestStreamErrorDecidesWhetherTheHostStartsOverOrSwitchesBroker(t *testing.T) {
 	for why, want := range map[error]struct {
 		fromBeginning bool
 		skipped       int
@@ -77,7 +77,7 @@ func TestWhereTheNextStreamBegins(t *testing.T) {
 	}
 }
 
-func TestBrokerWithAnotherKeyIsRefused(t *testing.T) {
+func TestHostRefusesABrokerWhoseKeyIsNotInThePolicy(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)
 	_, other, err := ed25519.GenerateKey(rand.Reader)
@@ -95,7 +95,7 @@ func TestBrokerWithAnotherKeyIsRefused(t *testing.T) {
 }
 
 // Frames that a broker sends without a pause are read at a limited rate; a whole list of live grants is read at once.
-func TestFramesAreReadAtALimitedRate(t *testing.T) {
+func TestBrokerStreamFramesAreReadAtLimitedRate(t *testing.T) {
 	clock := &hosttest.FakeClock{}
 	var waited time.Duration
 	c := clock.Clock()

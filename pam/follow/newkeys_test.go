@@ -12,7 +12,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestAHostThatMissedTheBrokersNewKeyFetchesAPrivatePolicy(t *testing.T) {
+func TestHostThatMissedBrokerKeyRotationStillFetchesPrivatePolicy(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)
 	key, _ := brokertest.PrivateKey(t)

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestWhenAHostSignsATally(t *testing.T) {
+func TestHostSignsItsCountOfReportsPeriodicallyAndWhenItsBacklogChanges(t *testing.T) {
 	var tallies countSchedule
 	for _, step := range []struct {
 		second    int
@@ -54,7 +54,7 @@ func startReady(t *testing.T, m *hosttest.Machine) (*testFollower, *hosttest.Scr
 	return f, b
 }
 
-func TestATallyCountsTheHostsReports(t *testing.T) {
+func TestSignedReportCountIncludesHostsLatestReport(t *testing.T) {
 	t.Parallel()
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	f, b := startReady(t, m)
@@ -70,7 +70,7 @@ func TestATallyCountsTheHostsReports(t *testing.T) {
 	})
 }
 
-func TestATallyCountsReportsThatThisAgentDidNotSend(t *testing.T) {
+func TestReportCountIncludesLostReportsAndThoseOfEarlierAgent(t *testing.T) {
 	t.Parallel()
 	for name, lost := range map[string]uint64{"an earlier agent sent one": 0, "another one was lost": 1} {
 		m := hosttest.NewMachine(t, brokertest.New(t, nil))
@@ -88,7 +88,7 @@ func TestATallyCountsReportsThatThisAgentDidNotSend(t *testing.T) {
 	}
 }
 
-func TestOnlyAPoolHostThatPowersOffReportsThat(t *testing.T) {
+func TestOnlyPoolHostsReportPoweringOff(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ isInPool, isPoweringOff bool }{{true, true}, {true, false}, {false, true}} {
 		pools := brokertest.NewWithPools(t, nil)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestWhichEntriesARestoreMayHaveLost(t *testing.T) {
+func TestEventsAfterTheEndOfARestoredBackupCountAsLost(t *testing.T) {
 	from := func(events, epoch uint64) statement.Restore {
 		return statement.Restore{Epoch: 3, Size: events + 2, // a policy revision was added to the backup
 			Despite: statement.BackupEnd{Events: events, Epoch: epoch}.Despite("")}

@@ -25,7 +25,7 @@ func leftovers(items ...string) statement.Report {
 		Items: append(items, "planted: /etc/sudoers.d/x: sudo rules, mode 0440")}
 }
 
-func TestAWaitingReportIsSentInTheFormThatTheBrokersAccept(t *testing.T) {
+func TestQueuedReportIsSentInFormatThatBrokersAccept(t *testing.T) {
 	t.Parallel()
 	var large []string
 	for n := range statement.MaxItems - 1 {
@@ -75,7 +75,7 @@ func TestAWaitingReportIsSentInTheFormThatTheBrokersAccept(t *testing.T) {
 }
 
 // Brokers would take the other form for a second report with the same number.
-func TestAReportWithoutAnAnswerKeepsItsFormWhenTheRulesChange(t *testing.T) {
+func TestUnansweredReportKeepsItsFormatWhenBrokerVersionChanges(t *testing.T) {
 	t.Parallel()
 	for _, rules := range [][2]int{{6, 7}, {7, 6}} {
 		d := brokertest.New(t, nil)
@@ -105,7 +105,7 @@ func TestAReportWithoutAnAnswerKeepsItsFormWhenTheRulesChange(t *testing.T) {
 }
 
 // A restore makes the host read these reports again, perhaps after a downgrade.
-func TestAnAcceptedBreakGlassReportIsSavedWithoutFields(t *testing.T) {
+func TestAcceptedBreakglassReportIsSavedInDowngradeSafeFormat(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)
@@ -125,7 +125,7 @@ func TestAnAcceptedBreakGlassReportIsSavedWithoutFields(t *testing.T) {
 	}
 }
 
-func TestTheEndOfASessionFollowsAStartThatARestoreLost(t *testing.T) {
+func TestStartOfABreakGlassSessionIsResentIfARestoreLostIt(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)

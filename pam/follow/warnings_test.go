@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestTheCeilingIsAFindingWhileHeartbeatsShowIt(t *testing.T) {
+func TestDailyLimitIsAFindingOnlyWhileBrokersSayThatItIsReached(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)

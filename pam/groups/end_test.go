@@ -27,7 +27,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestOnlyMembersOutsideOfAUnitAreKilled(t *testing.T) {
+func TestOnlyGroupMemberProcessesOutsideGrantUnitsAreKilled(t *testing.T) {
 	trees, err := system.Hierarchies("/sys/fs/cgroup")
 	must(t, err)
 	parent := system.Cgroup{Dirs: []string{fmt.Sprint(trees[0], "/pim-test-groups-", os.Getpid())}}
@@ -46,7 +46,7 @@ func TestOnlyMembersOutsideOfAUnitAreKilled(t *testing.T) {
 	wantEndedBy(t, want)
 }
 
-func TestGrantWithoutGroupsNeedsNothing(t *testing.T) {
+func TestGrantWithoutGroupsRunsNoCleanupCommands(t *testing.T) {
 	r := newMachine(t)
 	m, err := r.Resolve(t.Context(), broker.Grant{Account: "postgres"})
 	if err != nil || r.RemoveCommand("one", m) != nil || r.KillCommand(m) != nil || Run(t.Context(), nil) != nil {
@@ -54,7 +54,7 @@ func TestGrantWithoutGroupsNeedsNothing(t *testing.T) {
 	}
 }
 
-func TestWithoutKeepsWhatMustStillBeRemoved(t *testing.T) {
+func TestSubtractingAGroupMembershipAffectsOnlyTheSameAccount(t *testing.T) {
 	both := Membership{"alice", aliceUID, []Group{{"staff", 61136}, {"www", 61133}}}
 	for _, c := range []struct {
 		kept Membership
@@ -70,7 +70,7 @@ func TestWithoutKeepsWhatMustStillBeRemoved(t *testing.T) {
 	}
 }
 
-func TestLeftoversAreRemovedOrReported(t *testing.T) {
+func TestOrphanedMembershipsAreRemovedOrFailureIsReported(t *testing.T) {
 	r := newMachine(t)
 	must(t, r.Add(t.Context(), "one", www))
 	must(t, os.Remove(r.grantsDir("alice", "www")+"/one"))
@@ -84,7 +84,7 @@ func TestLeftoversAreRemovedOrReported(t *testing.T) {
 	}
 }
 
-func TestPrepareWritesOnlyWhatIsWrong(t *testing.T) {
+func TestFilesForGrantedGroupsAreRewrittenOnlyIfMissingOrChanged(t *testing.T) {
 	r := newMachine(t)
 	dir := filepath.Join(r.RunDir, MembersDir)
 	script := filepath.Join(r.RunDir, killFile)
@@ -121,7 +121,7 @@ func TestUserDBDirectoryIsReadableWithAnyUmask(t *testing.T) {
 }
 
 // Rootless podman moves itself to another cgroup, but stays a child of the session's shell.
-func TestAMemberWhoseParentIsInAUnitIsSpared(t *testing.T) {
+func TestGroupMemberProcessIsNotKilledIfParentIsInGrantUnit(t *testing.T) {
 	trees, err := system.Hierarchies("/sys/fs/cgroup")
 	must(t, err)
 	outside := system.Cgroup{Dirs: []string{fmt.Sprint(trees[0], "/pim-test-parent-", os.Getpid())}}
@@ -150,7 +150,7 @@ func TestAMemberWhoseParentIsInAUnitIsSpared(t *testing.T) {
 }
 
 // While sshd reads authorized_keys, it has the account's groups and effective uid, but its real uid is still root's.
-func TestADaemonThatActsForAMemberIsSpared(t *testing.T) {
+func TestRootDaemonActingAsGroupMemberIsNotKilled(t *testing.T) {
 	m := www
 	m.UID = uint32(1_800_000_000 + os.Getpid()) // not the uid of other tests, whose processes may still be exiting
 	daemon := exec.CommandContext(t.Context(), "setpriv", "--euid", fmt.Sprint(m.UID), "--groups", "61133", "sleep", "600")

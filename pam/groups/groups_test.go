@@ -76,7 +76,7 @@ func lookUp(account statement.Account) (uint32, error) {
 	return uid, nil
 }
 
-func TestGroupsThatAHostRefuses(t *testing.T) {
+func TestGroupIsRefusedIfItIsMissingEquivalentToRootOrAlreadyHeld(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		groups         []policy.UnixGroup
 		account        statement.Account
@@ -225,7 +225,7 @@ func wantEndedBy(t *testing.T, want map[*exec.Cmd]syscall.Signal) {
 
 // systemd and the agent run a script again only if it fails. So it must fail if any of its programs cannot start, as on
 // a machine without free pids or memory.
-func TestScriptsFailIfAProgramCannotStart(t *testing.T) {
+func TestGroupCleanupScriptsFailIfAnyProgramCannotStart(t *testing.T) {
 	programs := []string{"rm", "rmdir", "xargs", "grep", "sed", "sort"}
 	for _, missing := range programs {
 		r := newMachine(t)

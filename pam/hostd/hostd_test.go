@@ -76,7 +76,7 @@ func start(t *testing.T, m *hosttest.Machine, check func(context.Context) ([]fin
 }
 
 // After a boot, the agent has no findings. It must not take that to mean that nothing is wrong.
-func TestOnlyACommandWaitsForTheFirstCheck(t *testing.T) {
+func TestOnlySingleCommandLoginsWaitForFirstHostCheck(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		found   []finding.Finding
 		err     error

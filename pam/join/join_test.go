@@ -25,7 +25,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestALineEnrolsOneMachineOnce(t *testing.T) {
+func TestJoinCodeEnrolsOnlyOneMachineOnce(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	db1 := newMachine(t)
@@ -54,7 +54,7 @@ func TestALineEnrolsOneMachineOnce(t *testing.T) {
 }
 
 // With the token's key, a thief could sign an enrolment of another machine, and a hostile broker could show it to users.
-func TestThreatAUsedLineDoesNotGiveTheTokensKey(t *testing.T) {
+func TestThreat_UsedJoinCodeDoesNotRevealTokenKey(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	line := s.add("db1")
@@ -64,7 +64,7 @@ func TestThreatAUsedLineDoesNotGiveTheTokensKey(t *testing.T) {
 	}
 }
 
-func TestOfTwoMachinesThatReadTheLetterOnlyOneEnrols(t *testing.T) {
+func TestOnlyOneOfTwoMachinesRacingWithSameJoinCodeEnrols(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	first := newMachine(t)
@@ -86,7 +86,7 @@ func TestOfTwoMachinesThatReadTheLetterOnlyOneEnrols(t *testing.T) {
 	}
 }
 
-func TestALineThatCannotWorkChangesNothing(t *testing.T) {
+func TestWrongUnknownOrExpiredJoinCodeChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
@@ -102,7 +102,7 @@ func TestALineThatCannotWorkChangesNothing(t *testing.T) {
 	m.wantUntouched()
 }
 
-func TestALyingBrokerCannotSwapThePolicyOrTheHost(t *testing.T) {
+func TestMaliciousBrokerCannotSwapPolicyOrHostTokenDuringJoin(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
@@ -135,7 +135,7 @@ func TestALyingBrokerCannotSwapThePolicyOrTheHost(t *testing.T) {
 	s.must(m.join(t.Context(), line))
 }
 
-func TestSomeoneInTheMiddleSeesOnlyThePolicy(t *testing.T) {
+func TestManInTheMiddleDuringJoinSeesOnlyPolicyRequest(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
@@ -153,7 +153,7 @@ func TestSomeoneInTheMiddleSeesOnlyThePolicy(t *testing.T) {
 	m.wantUntouched()
 }
 
-func TestAnInterruptedJoinContinues(t *testing.T) {
+func TestInterruptedJoinResumesFromAnyStep(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	for name, step := range map[statement.HostName]struct {
@@ -180,7 +180,7 @@ func TestAnInterruptedJoinContinues(t *testing.T) {
 	}
 }
 
-func TestANewLineReplacesOneThatWasInterruptedAndHasExpired(t *testing.T) {
+func TestNewJoinCodeWorksAfterInterruptedOneExpired(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
@@ -197,7 +197,7 @@ func TestANewLineReplacesOneThatWasInterruptedAndHasExpired(t *testing.T) {
 	}
 }
 
-func TestAnEnrolledMachineRepeatsItsLineWithoutBrokersUnlessItIsACopyOrRemoved(t *testing.T) {
+func TestRepeatedJoinSucceedsOfflineUnlessHostIsCloneOrRemoved(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
@@ -244,7 +244,7 @@ func TestADamagedEnrolmentIsReplacedOnlyAfterTheHostWasRemoved(t *testing.T) {
 	}
 }
 
-func TestAFaultOfTheMachineIsReportedAndDoesNotUseUpTheLine(t *testing.T) {
+func TestLocalFailureIsReportedAndDoesNotUseUpJoinCode(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	fault := errors.New("a local fault")
@@ -279,7 +279,7 @@ func TestAFaultOfTheMachineIsReportedAndDoesNotUseUpTheLine(t *testing.T) {
 	}
 }
 
-func TestATokenIsEnoughIfTheBrokerLosesTheMailbox(t *testing.T) {
+func TestJoinSucceedsIfTheBrokerForgetsTheCodeAfterSendingTheToken(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
@@ -329,7 +329,7 @@ func (m machine) joinPool(s *site, line invite.Line, hostname string) Invitation
 	return in
 }
 
-func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
+func TestOnePoolJoinCodeEnrolsManyMachines(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	one := newMachine(t)
@@ -369,7 +369,7 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 	one.wantRefused(line, broker.Denied, "no pool in the policy accepts this join code")
 }
 
-func TestAPoolsLineIsRefusedOnceItHasExpiredOrIfThePolicyIsNotThePinnedOne(t *testing.T) {
+func TestPoolJoinCodeIsRefusedIfExpiredOrForAnotherPolicy(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
@@ -383,7 +383,7 @@ func TestAPoolsLineIsRefusedOnceItHasExpiredOrIfThePolicyIsNotThePinnedOne(t *te
 	}
 }
 
-func TestAMachineThatStopsWaitingForBrokersDoesNotBlameTheLine(t *testing.T) {
+func TestCancelledJoinReportsBrokersUnavailableNotBadJoinCode(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)

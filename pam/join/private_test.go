@@ -27,7 +27,7 @@ func TestOnlyTheRightJoinCodeReadsAPrivatePolicy(t *testing.T) {
 	s.must(m.join(t.Context(), line))
 }
 
-func TestAPoolMachineCatchesUpFromBeforeThePolicyWasPrivate(t *testing.T) {
+func TestPoolJoinCodeStillWorksAfterPolicyBecamePrivate(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	line := s.poolJoinCode()

@@ -71,7 +71,7 @@ func (m machine) wantNotReplaced(line invite.Line, r Replacement, says string) {
 	}
 }
 
-func TestAMachineStartsAfreshAndLeavesTheOriginalAlone(t *testing.T) {
+func TestReenrollingACloneLeavesTheOriginalHostAlone(t *testing.T) {
 	t.Parallel()
 	for _, state := range []string{"same machine-id", "new machine-id", "new deployment"} {
 		t.Run(state, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestAMachineStartsAfreshAndLeavesTheOriginalAlone(t *testing.T) {
 	}
 }
 
-func TestAReplacementThatFailsChangesNothing(t *testing.T) {
+func TestFailedReplacementOfAnEnrolmentChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	original := newMachine(t)
@@ -142,7 +142,7 @@ func TestAReplacementThatFailsChangesNothing(t *testing.T) {
 	s.must(err)
 }
 
-func TestACloneOfAPoolsHostStartsAfresh(t *testing.T) {
+func TestCloneOfAPoolHostCanEnrolAgainUnderANewName(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	original := newMachine(t)
@@ -166,7 +166,7 @@ func TestACloneOfAPoolsHostStartsAfresh(t *testing.T) {
 	}
 }
 
-func TestAPoolsHostWithANewMachineIDKeepsItsName(t *testing.T) {
+func TestPoolHostWithNewMachineIDReusesItsNameAfterRemoval(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	original := newMachine(t)

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestAMachineWithAMistakeInItsImageDoesNotEnrol(t *testing.T) {
+func TestMachineWithMisconfiguredImageDoesNotEnrol(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	put := func(path string, data []byte, err error) {
 		if err := errors.Join(err, os.WriteFile(path, data, 0o600)); err != nil {
@@ -63,7 +63,7 @@ func TestAMachineWithAMistakeInItsImageDoesNotEnrol(t *testing.T) {
 	}
 }
 
-func TestAMachineWithOneAddressAndAFittingHostnameUsesThem(t *testing.T) {
+func TestPoolHostEnrolsWithItsOnlyAddressAndMatchingHostname(t *testing.T) {
 	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.Hostname = "app-7"
 	b.Addresses = func() []netip.Addr { return []netip.Addr{netip.MustParseAddr("127.0.0.9")} }
@@ -73,7 +73,7 @@ func TestAMachineWithOneAddressAndAFittingHostnameUsesThem(t *testing.T) {
 	}
 }
 
-func TestAnImageFromBeforeItsPoolWaitsForBrokers(t *testing.T) {
+func TestMachineEnrolsEvenIfItsImageWasBuiltBeforeItsPoolExisted(t *testing.T) {
 	p := brokertest.NewWithPools(t, func(doc *policy.Document) { doc.Pools = nil })
 	b := boot(t, p)
 	revise(p, p.AddTo)
@@ -88,7 +88,7 @@ func TestAnImageFromBeforeItsPoolWaitsForBrokers(t *testing.T) {
 	b.enrol()
 }
 
-func TestAMachineThatStopsWaitingForBrokersReportsThat(t *testing.T) {
+func TestEnrolFailsWhenCancelledWhileWaitingForBrokers(t *testing.T) {
 	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.broker.Disconnect()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -100,7 +100,7 @@ func TestAMachineThatStopsWaitingForBrokersReportsThat(t *testing.T) {
 }
 
 // Only a broker that has proved its key may say that the stewards' delay is over.
-func TestAnOldImageLearnsTheBrokersKeyAndThenTheDelayedRevisions(t *testing.T) {
+func TestOldImageAcceptsDelayedRevisionsOnlyFromAVerifiedBroker(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	b := boot(t, p)
 	newKey, _ := brokertest.PrivateKey(t)
@@ -123,7 +123,7 @@ func TestAnOldImageLearnsTheBrokersKeyAndThenTheDelayedRevisions(t *testing.T) {
 	}
 }
 
-func TestARenewalFailsInAnotherPoolOrWithDamagedState(t *testing.T) {
+func TestRenewalFailsInAnotherPoolOrWithDamagedState(t *testing.T) {
 	for want, spoil := range map[string]func(*booted){
 		"which is not in pool web": func(b *booted) { b.Name = "web" },
 		storage.EnrolmentFile:      func(b *booted) { b.must(b.AgentDir.Put([]byte("{"), storage.EnrolmentFile)) },
@@ -145,7 +145,7 @@ func TestARenewalFailsInAnotherPoolOrWithDamagedState(t *testing.T) {
 }
 
 // A broker that hides the revisions could otherwise have a host renew under a policy that has been replaced.
-func TestARenewalRequiresTheBrokersRevisions(t *testing.T) {
+func TestRenewalFailsIfBrokerWithholdsPolicyRevisions(t *testing.T) {
 	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.enrol()
 	b.broker.Policies.Store(nil)
@@ -156,7 +156,7 @@ func TestARenewalRequiresTheBrokersRevisions(t *testing.T) {
 	b.wantError(true, "cannot connect")
 }
 
-func TestATokenOfAProvisioningKeyIsRenewedOnlyIfBrokersWouldNotAcceptIt(t *testing.T) {
+func TestTokenSignedWithThePoolsKeyIsRenewedOnlyIfBrokersWouldRejectIt(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	b := boot(t, p)
 	b.enrol()
@@ -179,7 +179,7 @@ func TestATokenOfAProvisioningKeyIsRenewedOnlyIfBrokersWouldNotAcceptIt(t *testi
 	}
 }
 
-func TestARenewalIsRepeatedOnceAfterARestore(t *testing.T) {
+func TestRenewalIsRepeatedOnceAfterBrokerRestore(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	b := boot(t, p)
 	b.clock.Stop()
@@ -203,7 +203,7 @@ func TestARenewalIsRepeatedOnceAfterARestore(t *testing.T) {
 	}
 }
 
-func TestACloudTokenIsRenewedAtHalfADayOrWhenTheClockGoesBack(t *testing.T) {
+func TestCloudHostRenewsItsTokenAfterTwelveHoursOrIfTheClockGoesBack(t *testing.T) {
 	instance := "1"
 	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.inCloud(&instance)

@@ -137,7 +137,7 @@ func revise(p *brokertest.Pools, change func(*policy.Document)) {
 	p.AdoptPolicy(p.SignPolicy(p.NextPolicy(change), "dave"))
 }
 
-func TestAnOldImageCatchesUpAndEnrolsOnce(t *testing.T) {
+func TestOldImageFetchesNewerPolicyAndEnrolsOnce(t *testing.T) {
 	p := brokertest.NewWithPools(t, func(doc *policy.Document) { doc.Pools = nil })
 	b := boot(t, p)
 	b.wantError(false, "no such pool in the policy: app")
@@ -158,7 +158,7 @@ func TestAnOldImageCatchesUpAndEnrolsOnce(t *testing.T) {
 	}
 }
 
-func TestHostileBrokersGiveAnOldImageNoPolicyOfTheirOwn(t *testing.T) {
+func TestHostileBrokersCannotGiveOldImageForgedPolicy(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	forged := p.SignPolicyWith(p.NextPolicy(func(doc *policy.Document) { doc.Expires += 1000 }), p.BrokerSigner())
 	other := brokertest.NewWithPools(t, nil)
@@ -183,7 +183,7 @@ func TestHostileBrokersGiveAnOldImageNoPolicyOfTheirOwn(t *testing.T) {
 
 // dave is a steward in the image's revision, and kept his key when he left. Whatever answers at the broker's address shows
 // a revision that he signed later.
-func TestAFormerStewardGivesAnExpiredImageNoPolicy(t *testing.T) {
+func TestExpiredImageRejectsPolicySignedByFormerSteward(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	impostor, _ := brokertest.PrivateKey(t)
 	for _, brokerKey := range []ed25519.PrivateKey{impostor, p.BrokerKey} {
@@ -206,7 +206,7 @@ func TestAFormerStewardGivesAnExpiredImageNoPolicy(t *testing.T) {
 	}
 }
 
-func TestAnEnrolledHostOutlivesItsImage(t *testing.T) {
+func TestEnrolledHostStillRenewsAfterItsImageExpires(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	b := boot(t, p)
 	b.enrol()
@@ -216,7 +216,7 @@ func TestAnEnrolledHostOutlivesItsImage(t *testing.T) {
 	b.must(b.Enrol(t.Context(), true))
 }
 
-func TestANameThatComesBackInheritsNoGrant(t *testing.T) {
+func TestNewMachineWithReusedHostNameInheritsNoGrant(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	instance := "1"
 	first := boot(t, p)
@@ -244,7 +244,7 @@ func TestANameThatComesBackInheritsNoGrant(t *testing.T) {
 	}
 }
 
-func TestATokenFromAWrongClockAdmitsNothing(t *testing.T) {
+func TestTokenMadeWithWrongClockDoesNotBackdateEnrolment(t *testing.T) {
 	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.clock.Set(-24*time.Hour, 0)
 	b.broker.Refuse(statement.KindEnrolment, http.StatusForbidden)
@@ -316,7 +316,7 @@ func TestARenamedHostRenewsUnderItsEnrolledName(t *testing.T) {
 	}
 }
 
-func TestAFailedRenewalIsNotedUntilOneSucceeds(t *testing.T) {
+func TestRenewalFailureIsRememberedUntilRenewalSucceeds(t *testing.T) {
 	instance := "1"
 	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.inCloud(&instance)
@@ -360,7 +360,7 @@ func TestACopyOfAnEnrolledMachineIsRefused(t *testing.T) {
 	}
 }
 
-func TestAHostOutsideItsPoolGrantsNothingAndStaysClosed(t *testing.T) {
+func TestHostWhosePoolIsDeletedKeepsLabelsAndGrantsNothing(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	b := boot(t, p)
 	b.enrol()
@@ -377,7 +377,7 @@ func TestAHostOutsideItsPoolGrantsNothingAndStaysClosed(t *testing.T) {
 
 // A new machine cannot measure the stewards' delay. An enrolled one leaves that to its agent, which a renewal that
 // brokers can provoke must not bypass.
-func TestOnlyANewMachineReliesOnBrokersForTheStewardsDelay(t *testing.T) {
+func TestOnlyANewMachineTrustsBrokersThatARevisionsDelayHasPassed(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	revise(p, func(doc *policy.Document) {
 		doc.V = policy.Version

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMadeAccountIsResidueOnlyIfItGivesSomething(t *testing.T) {
+func TestAccountThatTheAgentCreatedIsReportedOnlyIfItGivesAccess(t *testing.T) {
 	for _, c := range []struct {
 		uid, password, members string
 		differences            int
@@ -26,7 +26,7 @@ func TestMadeAccountIsResidueOnlyIfItGivesSomething(t *testing.T) {
 	}
 }
 
-func TestOnlyLinesThatGiveNothingAreServiceLines(t *testing.T) {
+func TestOurServiceAccountsAreIgnoredOnlyIfTheyHaveNoPrivileges(t *testing.T) {
 	for _, c := range []struct {
 		file, line string
 		want       bool

@@ -49,7 +49,7 @@ func install(t *testing.T, m Machine, name, version string, files map[string]os.
 	dpkg(t, m, "--install", tree.Root+".deb")
 }
 
-func TestPackagesExplainOnlyTheirOwnFiles(t *testing.T) {
+func TestPackageUpgradeExplainsOnlyChangesToThatPackagesOwnFiles(t *testing.T) {
 	const unit, program, job = "/usr/lib/systemd/system/tool.service", "/usr/bin/tool", "/etc/cron.d/tool"
 	files := map[string]os.FileMode{unit: 0o644, program: 0o755, job: 0o644, "/usr/bin/su-tool": 0o755 | os.ModeSetuid,
 		hostProgram: 0o755}
@@ -126,7 +126,7 @@ func TestPackagesExplainOnlyTheirOwnFiles(t *testing.T) {
 	}
 }
 
-func TestPackagesExplainLittleAfterAScanThatKnewNone(t *testing.T) {
+func TestPackageChangesAreReportedIfEarlierScanLackedPackageData(t *testing.T) {
 	m := testMachine(t)
 	install(t, m, "ours", "1", map[string]os.FileMode{hostProgram: 0o755})
 	install(t, m, "tool", "1", map[string]os.FileMode{"/usr/bin/tool": 0o755, "/etc/cron.d/tool": 0o644})

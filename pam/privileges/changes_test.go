@@ -35,7 +35,7 @@ func scanAfter(t *testing.T, m Machine, previous Snapshot) Scan {
 	return Scan{Snapshot: p, Began: began, OwnWrites: writes, ServiceLines: m.ServiceLines()}
 }
 
-func TestOwnWritesExplainOnlyWhatEnforceDid(t *testing.T) {
+func TestOnlyChangesMadeByEnforceItselfAreNotReported(t *testing.T) {
 	const deny, rule = "/etc/cron.deny", "/etc/doas.conf"
 	// Each letter is a step. e: enforce adds a line; E: so does it, while the holder plants a rule; h: the holder adds a
 	// line; u: the holder undoes all; s: the window begins; w: an hour passes.
@@ -77,7 +77,7 @@ func TestOwnWritesExplainOnlyWhatEnforceDid(t *testing.T) {
 	}
 }
 
-func TestStartFilesThatARevisionBringsIntoViewAreNoChange(t *testing.T) {
+func TestShellStartupFilesNewlyWatchedByPolicyAreNotReportedAsChanges(t *testing.T) {
 	m := testMachine(t)
 	first := scanAfter(t, m, Snapshot{}).Snapshot
 	m.GrantOnly = []string{"alice"}
@@ -94,7 +94,7 @@ func TestStartFilesThatARevisionBringsIntoViewAreNoChange(t *testing.T) {
 	}
 }
 
-func TestAHomeThatMovesAndComesBackHidesNoStartFile(t *testing.T) {
+func TestTemporarilyMovedHomeDoesNotHideNewShellStartupFile(t *testing.T) {
 	for home, planted := range map[string]string{"/home/away": "/home/alice/.zshenv", "/etc": "/etc/profile.d/mine.sh"} {
 		m := testMachine(t)
 		m.GrantOnly = []string{"alice"}
@@ -111,7 +111,7 @@ func TestAHomeThatMovesAndComesBackHidesNoStartFile(t *testing.T) {
 	}
 }
 
-func TestChangeIsPossibleOnlyWithItsAccess(t *testing.T) {
+func TestChangeIsAttributedOnlyToUIDsThatCouldHaveMadeIt(t *testing.T) {
 	state := func(kind Kind, detail string) State { return State{kind, "m", detail, parseAccess(detail)} }
 	for c, want := range map[Change]bool{
 		{"/etc/sudoers.d/a", State{}, state(sudoRules, "mode 0440")}:                         false,
@@ -134,7 +134,7 @@ func TestChangeIsPossibleOnlyWithItsAccess(t *testing.T) {
 const rpmList = "package tool.noarch 1-1\n /usr/lib/tool\n" +
 	"6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b /usr/bin/a tool\npackage gpg-pubkey.(none) a-b\n"
 
-func TestFileMatchesItsRPM(t *testing.T) {
+func TestFileIsComparedWithDigestFromItsRPM(t *testing.T) {
 	m := testMachine(t)
 	db := packageDB{map[string]Package{}, map[string]packagedFile{}}
 	db.addRPM(rpmList)

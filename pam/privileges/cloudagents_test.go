@@ -148,7 +148,7 @@ func TestCloudAgentsCountOnlyIfTheyGiveRoot(t *testing.T) {
 	}
 }
 
-func TestCloudAgentHintsSayWhatElseStops(t *testing.T) {
+func TestHintToTurnOffACloudAgentSaysWhatElseWouldStop(t *testing.T) {
 	for _, agent := range cloudAgents {
 		safe, risky, _ := strings.Cut(agent.Finding(nil).Next, "; or turn it off")
 		if !strings.Contains(safe, "accept") || strings.Contains(safe, "systemctl") || strings.HasSuffix(risky, "also stops ") {

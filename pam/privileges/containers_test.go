@@ -55,7 +55,7 @@ func changedPaths(t *testing.T, m Machine, before Snapshot) (paths []string) {
 	return append(paths, after.Gaps(before)...)
 }
 
-func TestRootsStoreIsSkippedOnlyWhereItIsClosed(t *testing.T) {
+func TestContainerStoreIsSkippedOnlyIfOnlyRootCanEnterIt(t *testing.T) {
 	setting := func(path, text string) func(*testing.T, Machine) {
 		return func(t *testing.T, m Machine) { writeFile(t, m, path, text, 0o644) }
 	}
@@ -114,7 +114,7 @@ func installPrograms(t *testing.T, m Machine, programs ...string) {
 	}
 }
 
-func TestAStoreIsSkippedOnlyOnceItsRuntimeIsInstalled(t *testing.T) {
+func TestContainerStoreIsSkippedOnlyIfItsRuntimeIsInstalled(t *testing.T) {
 	for dir, runtime := range map[string]string{
 		"/var/lib/docker":   "/usr/bin/dockerd",
 		"/srv/moved":        "/usr/bin/dockerd",
@@ -138,7 +138,7 @@ func TestAStoreIsSkippedOnlyOnceItsRuntimeIsInstalled(t *testing.T) {
 	}
 }
 
-func TestAUsersStoreHidesOnlyTheirOwnSubordinateIDs(t *testing.T) {
+func TestScanOfRootlessContainersSkipsOnlyFilesOfTheOwnersSubUIDs(t *testing.T) {
 	const own, others = 100041, 231072
 	for owner, uid := range map[string]int{"alice": 1000, "1000": 1000, "zoe": 5000} {
 		m := testMachine(t)
@@ -159,7 +159,7 @@ func TestAUsersStoreHidesOnlyTheirOwnSubordinateIDs(t *testing.T) {
 	}
 }
 
-func TestAClosedStoreCostsNothingUntilItIsOpenedOrMountedElsewhere(t *testing.T) {
+func TestContainerStorageIsNotScannedWhileOnlyRootCanReachIt(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -189,7 +189,7 @@ func TestAClosedStoreCostsNothingUntilItIsOpenedOrMountedElsewhere(t *testing.T)
 	}
 }
 
-func TestAUsersStoreReportsOnlyWhatGivesMoreThanTheUserHas(t *testing.T) {
+func TestFileInRootlessContainerIsReportedOnlyIfItRaisesPrivileges(t *testing.T) {
 	const alice, subordinate, capSetuid = 1000, 100041, 1 << unix.CAP_SETUID
 	for name, c := range map[string]struct {
 		store    string
@@ -280,7 +280,7 @@ var runtimesConfiguration = map[string]Kind{
 	"/etc/rancher/k3s/config.yaml":                           "root's hook",
 }
 
-func TestRuntimesConfigurationIsWatchedButNotTheirOwnFiles(t *testing.T) {
+func TestContainerRuntimeConfigIsWatchedButNotItsGeneratedFiles(t *testing.T) {
 	m := testMachine(t)
 	must(t, os.MkdirAll(m.path(transient), 0o755))
 	before := takeSnapshot(t, m)
@@ -303,7 +303,7 @@ func TestRuntimesConfigurationIsWatchedButNotTheirOwnFiles(t *testing.T) {
 	}
 }
 
-func TestATransientUnitCannotHideByItsName(t *testing.T) {
+func TestTransientUnitWithHarmlessNameIsStillReported(t *testing.T) {
 	for name, c := range map[string]struct{ path, text string }{
 		"another program":         {healthUnit + ".service", strings.Replace(healthService, `"/usr/bin/podman"`, `"/tmp/podman"`, 1)},
 		"another subcommand":      {healthUnit + ".service", strings.Replace(healthService, `"healthcheck" `, "", 1)},
@@ -337,7 +337,7 @@ type releasedSnapshot struct {
 	Skipped []string `json:"skipped"`
 }
 
-func TestAnUpgradeIsNoChange(t *testing.T) {
+func TestScanSavedByAnOlderAgentCausesNoFalseReportsOfChanges(t *testing.T) {
 	m := testMachine(t)
 	must(t, os.MkdirAll(m.path(transient), 0o755))
 	released := takeSnapshot(t, m)

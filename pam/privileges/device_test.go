@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOnlyDevicesThatOpenAreReported: systemd makes devices 0:0 at each login, and nobody can open them.
-func TestOnlyDevicesThatOpenAreReported(t *testing.T) {
+// TestOnlyUsableDeviceNodesAreReported: systemd makes devices 0:0 at each login, and nobody can open them.
+func TestOnlyUsableDeviceNodesAreReported(t *testing.T) {
 	m := testMachine(t)
 	writeFile(t, m, "/opt/tool", "", 0o644)
 	before := takeSnapshot(t, m)

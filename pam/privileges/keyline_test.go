@@ -12,7 +12,7 @@ import (
 
 const newerKey = "ssh-mldsa44-ed25519 AAAAE3NzaC1tbGRzYTQ0LWVkMjU1MTkAAAABeA=="
 
-func TestKeyLinesOfTypesThatTheLibraryDoesNotRead(t *testing.T) {
+func TestAuthorizedKeysAreParsedEvenIfTheSSHLibraryLacksTheirType(t *testing.T) {
 	dsa, err := os.ReadFile("testdata/dss.pub")
 	if err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// TestStandingListsEachWayThroughSSHD to root. KEY is a key in each file.
-func TestStandingListsEachWayThroughSSHD(t *testing.T) {
+// TestStandingPrivilegesListEachSSHLoginPathToRoot to root. KEY is a key in each file.
+func TestStandingPrivilegesListEachSSHLoginPathToRoot(t *testing.T) {
 	key := newKey(t)
 	const ca, command = "TrustedUserCAKeys /etc/ca\n", "AuthorizedKeysCommand /bin/keys %u\nAuthorizedKeysCommandUser nobody\n"
 	const byCommand = "ssh login: root: AuthorizedKeysCommand: the keys that /bin/keys %u prints; uid 0"
@@ -70,7 +70,7 @@ func TestStandingListsEachWayThroughSSHD(t *testing.T) {
 }
 
 // alice's password is listed if a rule makes her privileged.
-func TestStandingKnowsWhomASudoRuleNames(t *testing.T) {
+func TestStandingPrivilegesListPasswordsOfUsersMatchedBySudoRules(t *testing.T) {
 	for rules, want := range map[string][]string{
 		"ALL ALL=(ALL) ALL":                    {"password: alice: set; sudo, as ALL", "sudo rule: ALL: (ALL) ALL, in /etc/sudoers"},
 		"%#1000 ALL=(ALL) ALL":                 {"password: alice: set; sudo, as %#1000", "sudo rule: %#1000: (ALL) ALL, in /etc/sudoers"},
@@ -86,7 +86,7 @@ func TestStandingKnowsWhomASudoRuleNames(t *testing.T) {
 	}
 }
 
-func TestStandingListsTheRestBesideALineThatSudoSkips(t *testing.T) {
+func TestStandingPrivilegesListOtherRulesDespiteInvalidSudoersLine(t *testing.T) {
 	m := testMachine(t)
 	writeFile(t, m, "/etc/sudoers", "Cmnd_Alias A = /bin/a\nCmnd_Alias A = ALL\nbob ALL=A\n", 0o440)
 	items, err := m.StandingPrivileges(t.Context(), Configuration{EqualsRoot: func(string) bool { return false }}, Snapshot{})
@@ -96,7 +96,7 @@ func TestStandingListsTheRestBesideALineThatSudoSkips(t *testing.T) {
 	}
 }
 
-func TestInventoryReadsNoPipeThatSSHDNames(t *testing.T) {
+func TestInventoryDoesNotReadFIFONamedInSSHDConfig(t *testing.T) {
 	m := testMachine(t)
 	writeFile(t, m, "/etc/ssh/sshd_config", "AuthorizedKeysFile /etc/keys /etc/pipe\nRevokedKeys /etc/pipe\nStrictModes no\n", 0o644)
 	writeFile(t, m, "/etc/keys", newKey(t)+"\n", 0o644)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestOurSetupLeavesNoChangesButItsNamesHideNothing(t *testing.T) {
+func TestChangesMadeByOurOwnSetupAreReportedOnlyIfTamperedWith(t *testing.T) {
 	const (
 		dropIn = brokerDropIns + "/notify-chat.conf"
 		env    = "/etc/pim-ssh/backup.env"

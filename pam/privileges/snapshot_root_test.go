@@ -10,8 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestDiffNamesEachPlantedPrivilege plants one thing between two snapshots. Diff must name it and nothing else.
-func TestDiffNamesEachPlantedPrivilege(t *testing.T) {
+// TestEveryPrivilegeAddedBetweenTwoScansIsReported plants one thing between two snapshots. Diff must name it and
+// nothing else.
+func TestEveryPrivilegeAddedBetweenTwoScansIsReported(t *testing.T) {
 	edit := func(path, old, with string) func(*testing.T, Machine) {
 		return func(t *testing.T, m Machine) {
 			text, err := os.ReadFile(m.path(path))

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/pam/hosttest/mounttest"
 )
 
-func TestAScanSkipsAndNamesWhatHangsAndReportsTheRest(t *testing.T) {
+func TestScanSkipsAndListsHungFileSystemsAndReportsTheRest(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

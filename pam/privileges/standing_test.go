@@ -43,8 +43,9 @@ func edit(t *testing.T, m Machine, path, old, with string) {
 	}
 }
 
-// TestStanding has each kind of standing privilege, on an observing and on an enforcing host.
-func TestStanding(t *testing.T) {
+// TestEveryKindOfStandingPrivilegeIsListedInBothModes has each kind of standing privilege, on an observing and on an
+// enforcing host.
+func TestEveryKindOfStandingPrivilegeIsListedInBothModes(t *testing.T) {
 	if err := os.MkdirAll("/run/sshd", 0o755); err != nil {
 		t.Fatal(err)
 	}

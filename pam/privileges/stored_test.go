@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestStatesAreStoredAsTheReleasesStoredThem(t *testing.T) {
+func TestSnapshotFileFormatMatchesEarlierReleases(t *testing.T) {
 	for stored, want := range map[string]Access{
 		`{"k":"keys","m":"m","d":"mode 0600 of 110:111"}`:                      {true, 0o600, 110, 111},
 		`{"k":"cron","m":"m","d":"mode 0000"}`:                                 {IsKnown: true},

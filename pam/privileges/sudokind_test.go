@@ -9,7 +9,7 @@ import (
 )
 
 // Only the link of sudo was moved: the system's visudo is still the classic one.
-func TestKindOfSudoFollowsItsLink(t *testing.T) {
+func TestSudoImplementationIsDetectedFromSudoSymlink(t *testing.T) {
 	dir := t.TempDir()
 	link := filepath.Join(t.TempDir(), "sudo")
 	const withoutEnds = "#!/bin/sh\nsed 's/NOTAFTER/(/' | /usr/sbin/visudo \"$@\"\n"

@@ -15,7 +15,7 @@ import (
 )
 
 // A role's account can put endless files where its keys are read. The keys of other accounts must still be listed.
-func TestThreatEndlessKeyFilesDoNotBlockTheScan(t *testing.T) {
+func TestThreat_EndlessKeyFilesDoNotBlockTheScan(t *testing.T) {
 	for sentence, plant := range map[string]func(path string) error{
 		"a pipe":                    func(path string) error { return syscall.Mkfifo(path, 0o600) },
 		"a link to what never ends": func(path string) error { return os.Symlink("/dev/zero", path) },
@@ -50,7 +50,7 @@ func TestThreatEndlessKeyFilesDoNotBlockTheScan(t *testing.T) {
 }
 
 // Somebody fills their own directories, so that a scan reaches its limit before it finds what a grant left.
-func TestThreatManyFilesDoNotHideASetuidFile(t *testing.T) {
+func TestThreat_ManyFilesDoNotHideASetuidFile(t *testing.T) {
 	for _, where := range []string{"/home/alice/many", "/tmp/many", "/var/tmp/many", "/home/alice/.ssh/authorized_keys",
 		"/home/postgres/.config/systemd/user"} {
 		t.Run(where, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestThreatManyFilesDoNotHideASetuidFile(t *testing.T) {
 }
 
 // Root in a window makes systemd start something later, in a unit with a name like the agent's.
-func TestThreatUnitsWithSimilarNamesAreReported(t *testing.T) {
+func TestThreat_SystemdUnitsNamedLikeOursAreStillReported(t *testing.T) {
 	m := testMachine(t)
 	const stem, fake = "abcdefghijklmnopqrstuvwxyz", "zyxwvutsrqponmlkjihgfedcba"
 	writeFile(t, m, "/run/pim-ssh/open/"+stem+".json", "{}", 0o600)
@@ -104,7 +104,7 @@ func TestThreatUnitsWithSimilarNamesAreReported(t *testing.T) {
 }
 
 // Anybody can make setuid files of their own. Thousands of them must not hide another one, here or in a report.
-func TestThreatManySetuidFilesDoNotHideOthers(t *testing.T) {
+func TestThreat_ManySetuidFilesDoNotHideOthers(t *testing.T) {
 	m := testMachine(t)
 	const alice, docker = 1000, 990
 	plant := func(path string, gid int) {

@@ -26,7 +26,7 @@ func makeHardLinks(t *testing.T, m Machine, format string, n int) {
 	}
 }
 
-func TestACrowdedDirectoryStarvesNoOther(t *testing.T) {
+func TestHugeDirectoryDoesNotKeepScanFromOtherDirectories(t *testing.T) {
 	for where, format := range map[string]string{
 		"/var/lib/app":          "/var/lib/app/%d",
 		"/home/alice/a/b/m":     "/home/alice/a/b/m/%d",
@@ -54,7 +54,7 @@ func TestACrowdedDirectoryStarvesNoOther(t *testing.T) {
 	}
 }
 
-func TestWhatAScanDidNotReachIsNoChange(t *testing.T) {
+func TestFilesThatScanDidNotReachAreNotReportedAsChanges(t *testing.T) {
 	m := testMachine(t)
 	for n := range 100 { // mixed, because a tmpfs lists the newest files first
 		makeHardLinks(t, m, fmt.Sprint("/home/alice/", n, "-%d"), 20)
@@ -80,7 +80,7 @@ func TestWhatAScanDidNotReachIsNoChange(t *testing.T) {
 	}
 }
 
-func TestTheLineAboutAStoppedScanSurvivesOtherLines(t *testing.T) {
+func TestWarningThatAScanStoppedEarlyIsKeptEvenIfTheListIsFull(t *testing.T) {
 	m := testMachine(t)
 	for n := range (maxLeftOut + 1) * (maxSetuid + 1) {
 		putFile(t, m, fmt.Sprint("/opt/", n), 0o4755, 2000+n%(maxLeftOut+1), 0)
@@ -92,7 +92,7 @@ func TestTheLineAboutAStoppedScanSurvivesOtherLines(t *testing.T) {
 	}
 }
 
-func TestAScanNeedNotFinishWhereNoFileGivesPrivileges(t *testing.T) {
+func TestUnfinishedScanOfNosuidNodevMountIsNotReported(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestWhatARevisionWritesIsNoDifference(t *testing.T) {
+func TestFilesWrittenForPolicyRevisionAreNotReportedAsChanges(t *testing.T) {
 	const alice, bob = configfiles.OwnKeysDir + "/alice", configfiles.OwnKeysDir + "/bob"
 	revision := map[string]string{configfiles.SSHDDropIn: "new\n", alice: "key\n"}
 	for want, holder := range map[string]func(Machine){

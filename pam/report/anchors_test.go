@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAnchorsTakeAQuarterOfThePlacesAndDisplaceNothing(t *testing.T) {
+func TestRecordingHashesFillAtMostAQuarterOfTheReportQueue(t *testing.T) {
 	a := newReportingHost(t)
 	a.maxWaiting = 12
 	var anchors []statement.Report
@@ -41,7 +41,7 @@ type onLog func()
 func (f onLog) Write(line []byte) (int, error) { f(); return len(line), nil }
 
 // Readers look for a recording's session among the earlier reports.
-func TestAnAnchorDoesNotOvertakeASessionThatIsBeingSaved(t *testing.T) {
+func TestRecordingHashIsNotReportedBeforeItsSession(t *testing.T) {
 	a := newReportingHost(t)
 	anchor := newReport(statement.SessionRecorded, 1)
 	saved := make(chan struct{})
@@ -66,7 +66,7 @@ func TestAnAnchorDoesNotOvertakeASessionThatIsBeingSaved(t *testing.T) {
 	}
 }
 
-func TestTheLogsOfAnEntryAreNamedWhileItLastsAndAtItsEnd(t *testing.T) {
+func TestBreakGlassRecordingsAreCollectedDuringTheSessionAndAtItsEnd(t *testing.T) {
 	t.Parallel()
 	a := newReportingHost(t)
 	files := map[string]string{"spool/1": "at: 1000\nboot: boot-1\nservice: sshd\naccount: breakglass\nrecorded: 000001\n",

@@ -19,7 +19,7 @@ import (
 
 // Answers are lost, the agent restarts, brokers go back to rules 5, and the daily budget runs out and comes back. Each
 // run arrives once, as a row or in a sum, and no number is left out.
-func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
+func TestEachSudoCommandIsReportedOnceSinglyOrInSummary(t *testing.T) {
 	d := brokertest.New(t, nil)
 	rapid.Check(t, func(r *rapid.T) {
 		h := newBatchingHost(t, d)
@@ -72,7 +72,7 @@ func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
 }
 
 // For three seconds, two thousand sudo runs begin and end in each.
-func TestABurstOfSudoRunsLosesNone(t *testing.T) {
+func TestBurstOfSudoCommandsLosesNoReport(t *testing.T) {
 	t.Parallel()
 	const runs = 6000
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))

@@ -48,7 +48,7 @@ func refuseBatches(r statement.Report) error {
 	return nil
 }
 
-func TestRunsOfAGrantShareAFileAndPrecedeItsEnd(t *testing.T) {
+func TestSudoCommandsOfGrantAreBatchedAndSentBeforeItsEnd(t *testing.T) {
 	h := newBatchingHost(t, brokertest.New(t, nil))
 	h.queueRuns(someGrant, 1500, "/usr/bin/id")
 	h.queueRuns(someGrant, 100, strings.Repeat("x", statement.MaxCommand))
@@ -66,7 +66,7 @@ func TestRunsOfAGrantShareAFileAndPrecedeItsEnd(t *testing.T) {
 	}
 }
 
-func TestAnUrgentReportPassesBatchesUnlessItIsAnEnd(t *testing.T) {
+func TestUrgentReportIsSentAheadOfBatchesUnlessItReportsAGrantsEnd(t *testing.T) {
 	for what, want := range map[statement.ReportWhat]int{statement.LogRefused: 2, statement.GrantEnded: 6} {
 		h := newBatchingHost(t, brokertest.New(t, nil))
 		for range 3 {
@@ -83,7 +83,7 @@ func TestAnUrgentReportPassesBatchesUnlessItIsAnEnd(t *testing.T) {
 	}
 }
 
-func TestBatchesKeepTheOrderThatReadersRelyOn(t *testing.T) {
+func TestBatchingPreservesReportOrderThatAuditorsRelyOn(t *testing.T) {
 	h := newBatchingHost(t, brokertest.New(t, nil))
 	report := func(what statement.ReportWhat, grant, session string, at statement.Time) statement.Report {
 		return statement.Report{What: what, Grant: grant, Session: session, At: at}
@@ -117,7 +117,7 @@ func TestBatchesKeepTheOrderThatReadersRelyOn(t *testing.T) {
 	}
 }
 
-func TestABadReportCostsOnlyItself(t *testing.T) {
+func TestInvalidReportDoesNotLoseRestOfItsBatch(t *testing.T) {
 	h := newBatchingHost(t, brokertest.New(t, nil))
 	h.queueRuns(someGrant, 70, "/usr/bin/id")
 	h.queueRuns(someGrant, 1, "two\nlines")
@@ -129,7 +129,7 @@ func TestABadReportCostsOnlyItself(t *testing.T) {
 	}
 }
 
-func TestBrokersOfRules5GetSingleReports(t *testing.T) {
+func TestOlderBrokersGetSingleReportsInsteadOfBatches(t *testing.T) {
 	h := newBatchingHost(t, brokertest.New(t, nil))
 	h.queueRuns(someGrant, 30, "/usr/bin/id")
 	h.queueRuns(otherGrant, 2, "/usr/bin/id")
@@ -146,7 +146,7 @@ func TestBrokersOfRules5GetSingleReports(t *testing.T) {
 }
 
 // The agent is killed while it splits a batch: before it has replaced the batch's file, or after.
-func TestAnInterruptedSplitSendsNothingTwice(t *testing.T) {
+func TestNoReportIsSentTwiceIfTheAgentIsKilledWhileSplittingABatch(t *testing.T) {
 	for _, isReplaced := range []bool{false, true} {
 		h := newBatchingHost(t, brokertest.New(t, nil))
 		h.queueRuns(someGrant, 5, "/usr/bin/id")
@@ -167,7 +167,7 @@ func TestAnInterruptedSplitSendsNothingTwice(t *testing.T) {
 	}
 }
 
-func TestBatchesTakeOnlyThePlacesThatAnybodyMayUse(t *testing.T) {
+func TestBatchesDoNotUseReservedQueueCapacity(t *testing.T) {
 	h := newBatchingHost(t, brokertest.New(t, nil))
 	h.maxWaiting = 64
 	for range 4 {
@@ -189,7 +189,7 @@ type withRules6 struct{ Host }
 
 func (withRules6) BrokerRules() int64 { return 6 }
 
-func TestARunWithoutAGrantLeavesARowOrAGap(t *testing.T) {
+func TestSudoCommandWithoutGrantIsReportedOrLeavesSequenceGap(t *testing.T) {
 	a := newReportingHost(t)
 	run := func() {
 		a.WriteFile(a.sudoRuns.file.Path, sudoLogEntry(a.Clock.Wall(), 0, 6, "accept", "root", "/usr/bin/id"), 0o600)

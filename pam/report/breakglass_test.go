@@ -13,7 +13,7 @@ import (
 
 // Somebody who entered without a grant is root, and may change the file that records the entry: the host reports what
 // is left as a gap.
-func TestThreatChangedEntryIsReportedAsAGap(t *testing.T) {
+func TestThreat_TamperedBreakglassFileIsReportedAsGap(t *testing.T) {
 	t.Parallel()
 	a := newReportingHost(t)
 	for sentence, text := range map[string]string{
@@ -35,7 +35,7 @@ func TestThreatChangedEntryIsReportedAsAGap(t *testing.T) {
 	}
 }
 
-func TestThreatEndOfEntryIsReportedWhateverItsFilesContain(t *testing.T) {
+func TestThreat_BreakglassEndIsReportedWhateverItsFilesContain(t *testing.T) {
 	t.Parallel()
 	a := newReportingHost(t)
 	const entry = "at: 1000\nboot: earlier\nservice: sshd\naccount: breakglass\nrecorded: 0\n"
@@ -58,7 +58,7 @@ func TestThreatEndOfEntryIsReportedWhateverItsFilesContain(t *testing.T) {
 
 // When somebody removes the whole directory, the host reports that once, with a number of its own, and the next entry
 // has the next number.
-func TestThreatRemovedEntriesAreReportedAsOneGap(t *testing.T) {
+func TestThreat_RemovedBreakglassFilesAreReportedAsOneGap(t *testing.T) {
 	t.Parallel()
 	a := newReportingHost(t)
 	dir := t.TempDir()

@@ -33,7 +33,7 @@ func breakglassFiles(t *testing.T, files map[string]string) BreakglassFiles {
 	return f
 }
 
-func TestLastTakesTheHighestNumberOfAnyFile(t *testing.T) {
+func TestLastBreakGlassSessionNumberIsTheHighestFoundInAnyFile(t *testing.T) {
 	type counted struct {
 		Last  uint64
 		Known bool
@@ -59,7 +59,7 @@ func TestLastTakesTheHighestNumberOfAnyFile(t *testing.T) {
 }
 
 // An entry is over when its unit recorded the end, after a reboot, or when none of its processes runs.
-func TestEndFindsWhetherAnEntryIsOver(t *testing.T) {
+func TestBreakGlassSessionIsOverOnceItIsMarkedEndedOrItsProcessesAreGone(t *testing.T) {
 	own, err := system.ReadStat(os.Getpid())
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestEndFindsWhetherAnEntryIsOver(t *testing.T) {
 
 // A recording belongs to the session in which it began, whatever the clock was. Its hash is the one that `cat PATH/*
 // | sha256sum` prints. A missing recording is reported.
-func TestRecordingsListsThoseOfOneSession(t *testing.T) {
+func TestRecordingBelongsToTheBreakGlassSessionInWhichItBegan(t *testing.T) {
 	f := breakglassFiles(t, map[string]string{"recordings/seq": "000011\n", "recordings/00/00/0Z/log": "100:breakglass\n",
 		"recordings/00/00/10/log": "90:breakglass\n", "recordings/00/00/10/ttyin": "id\n"})
 	one := "recording: " + f.Recordings + "/00/00/10: " + statement.HashOf([]byte("90:breakglass\nid\n")).String()
@@ -103,7 +103,7 @@ func TestRecordingsListsThoseOfOneSession(t *testing.T) {
 	}
 }
 
-func TestReadEntryRefusesDamagedFiles(t *testing.T) {
+func TestDamagedBreakglassSessionFilesAreRefused(t *testing.T) {
 	f := breakglassFiles(t, map[string]string{"spool/1": "at: soon\n", "spool/2": "at: 1\ncustodian: ssh-ed25519 AAAA c1\n"})
 	for number := range uint64(4) {
 		if _, err := f.readBreakglassSession(number); err == nil {
@@ -112,7 +112,7 @@ func TestReadEntryRefusesDamagedFiles(t *testing.T) {
 	}
 }
 
-func TestACounterThatOverflowsIsDamaged(t *testing.T) {
+func TestOverflowingCounterFileReadsAsZero(t *testing.T) {
 	if n := counter([]byte("99999999999999999999\n")); n != 0 {
 		t.Errorf("read %d", n)
 	}

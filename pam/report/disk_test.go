@@ -132,7 +132,7 @@ func onBadDisks(t *testing.T, test func(t *testing.T, h *diskHost, fail func()))
 	}
 }
 
-func TestReportsAreSentFromABadDiskAndOutlastTheAgent(t *testing.T) {
+func TestReportsAreSentDespiteFailingDiskAndAgentRestart(t *testing.T) {
 	onBadDisks(t, func(t *testing.T, h *diskHost, fail func()) {
 		h.add(statement.SessionOpened, 15)
 		fail()
@@ -151,7 +151,7 @@ func TestReportsAreSentFromABadDiskAndOutlastTheAgent(t *testing.T) {
 	})
 }
 
-func TestReportsAreSentWhenRunIsFullToo(t *testing.T) {
+func TestReportsAreSentWhenDiskAndRunDirectoryAreBothFull(t *testing.T) {
 	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
 		fail()
 		h.run.Fill()
@@ -164,7 +164,7 @@ func TestReportsAreSentWhenRunIsFullToo(t *testing.T) {
 	})
 }
 
-func TestRunsPastTheBudgetAreSummedUpOnABadDisk(t *testing.T) {
+func TestSudoCommandsOverDailyLimitAreSummarizedOnFailingDisk(t *testing.T) {
 	onBadDisks(t, func(t *testing.T, h *diskHost, fail func()) {
 		h.hasBudget = true
 		h.refuse = refuseOverBudget
@@ -179,7 +179,7 @@ func TestRunsPastTheBudgetAreSummedUpOnABadDisk(t *testing.T) {
 	})
 }
 
-func TestReportsThatARebootLosesLeaveAGap(t *testing.T) {
+func TestReportsLostInRebootLeaveSequenceGap(t *testing.T) {
 	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
 		fail()
 		h.add(statement.SessionOpened, 3)
@@ -208,7 +208,7 @@ func TestReportsAreSavedOnceTheDiskIsRepaired(t *testing.T) {
 	})
 }
 
-func TestOnlyAStopThatMayLoseReportsLeavesAGap(t *testing.T) {
+func TestOnlyShutdownThatMayLoseReportsLeavesSequenceGap(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -256,7 +256,7 @@ func TestReportsGetThroughAfterABootOnAReadOnlyDisk(t *testing.T) {
 	}
 }
 
-func TestReportsThatANewEnrolmentLosesLeaveAGap(t *testing.T) {
+func TestReportsLostInReenrolmentLeaveSequenceGap(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -281,7 +281,7 @@ func TestReportsThatANewEnrolmentLosesLeaveAGap(t *testing.T) {
 	}
 }
 
-func TestAGrantIsStillScannedAfterARestartOnABadDisk(t *testing.T) {
+func TestGrantIsStillScannedForChangesAfterRestartOnFailingDisk(t *testing.T) {
 	onBadDisks(t, func(t *testing.T, h *diskHost, fail func()) {
 		fail()
 		stem := broker.GrantID(someGrant).Stem()
@@ -308,7 +308,7 @@ func sudoOnSmallDisk(t *testing.T) (*reportingHost, mounttest.Disk, broker.Stem)
 	return startReporter(m, Config{}), disk, stem
 }
 
-func TestASudoRunDoesNotWaitForALogOnAFullDisk(t *testing.T) {
+func TestSudoCommandIsReportedAtOnceIfAFullDiskKeepsSudoFromLoggingIt(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -392,7 +392,7 @@ func (h *diskHost) wantBreakglassReports(want ...string) {
 	}
 }
 
-func TestAnIdleWatcherReportsNewSessions(t *testing.T) {
+func TestNewBreakGlassSessionIsReportedEvenWhileTheAgentIsIdle(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -432,7 +432,7 @@ func TestAnIdleWatcherReportsNewSessions(t *testing.T) {
 	h.breakglass.run(ctx)
 }
 
-func TestASessionWithoutAGrantIsReportedOnceFromABadDisk(t *testing.T) {
+func TestBreakglassSessionIsReportedOnceOnFailingDisk(t *testing.T) {
 	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
 		h.poll()
 		fail()
@@ -450,7 +450,7 @@ func TestASessionWithoutAGrantIsReportedOnceFromABadDisk(t *testing.T) {
 	})
 }
 
-func TestASessionIsReportedWhenARebootHasFreedItsNumber(t *testing.T) {
+func TestBreakglassSessionIsReportedIfItsNumberIsReusedAfterReboot(t *testing.T) {
 	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
 		h.poll()
 		fail()
@@ -464,7 +464,7 @@ func TestASessionIsReportedWhenARebootHasFreedItsNumber(t *testing.T) {
 	})
 }
 
-func TestASessionIsReportedUntilABrokerAcknowledgesIt(t *testing.T) {
+func TestBreakglassSessionIsResentUntilBrokerAcknowledgesIt(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -507,7 +507,7 @@ func TestASessionIsReportedUntilABrokerAcknowledgesIt(t *testing.T) {
 }
 
 // On a full disk, enter.sh leaves an empty file beside the one in /run.
-func TestASessionThatARebootLostStillReachesAReview(t *testing.T) {
+func TestBreakglassSessionOnFullDiskIsStillReportedAfterReboot(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -523,7 +523,7 @@ func TestASessionThatARebootLostStillReachesAReview(t *testing.T) {
 	h.wantBreakglassReports("entered e-1 ")
 }
 
-func TestSteadyReportsDoNotKeepOtherChangesOffTheDisk(t *testing.T) {
+func TestSteadyReportsDoNotStarveOtherDiskWrites(t *testing.T) {
 	h := newReportingHost(t)
 	files := h.outbox.agentDir
 	if err := errors.Join(os.Mkdir(files.Path("file"), 0o700), files.Put(nil, "file"), os.Remove(files.Path("file"))); err != nil {

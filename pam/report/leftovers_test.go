@@ -127,7 +127,7 @@ func (h *fileMachine) reportedItems(what statement.ReportWhat) map[string][]stri
 	return found
 }
 
-func TestResidueIsReportedWithItsGrant(t *testing.T) {
+func TestChangesLeftBehindAreReportedWithTheirGrant(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	clean := h.openGrant(a, "db-admin", 300)
@@ -156,7 +156,7 @@ func TestResidueIsReportedWithItsGrant(t *testing.T) {
 }
 
 // The comparison is with the last snapshot before the window.
-func TestFilePlantedBeforeTheFirstLookIsReported(t *testing.T) {
+func TestFileAddedBeforeFirstScanOfGrantIsReported(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)
@@ -177,7 +177,7 @@ func TestFilePlantedBeforeTheFirstLookIsReported(t *testing.T) {
 }
 
 // The agent is killed within the window, or is down when it ends, also over a reboot.
-func TestResidueIsReportedAfterARestart(t *testing.T) {
+func TestChangesLeftBehindAreReportedAfterRestart(t *testing.T) {
 	for _, boot := range []string{"boot-1", "boot-2"} {
 		t.Run(boot, func(t *testing.T) {
 			h := newFileMachine(t)
@@ -269,7 +269,7 @@ func TestStandingPrivilegesAreReportedOnChangeAndDaily(t *testing.T) {
 	look(4)
 }
 
-func TestAStoppedScanIsReportedEvenInFullLists(t *testing.T) {
+func TestIncompleteScanIsReportedEvenIfTheReportIsAlreadyFull(t *testing.T) {
 	h := newFileMachine(t)
 	h.limits.Files = 1500
 	a := h.startAndLook()
@@ -298,7 +298,7 @@ func TestAStoppedScanIsReportedEvenInFullLists(t *testing.T) {
 	}
 }
 
-func TestItemsAreBounded(t *testing.T) {
+func TestReportItemsAreLimitedInNumberAndLength(t *testing.T) {
 	var many []string
 	for n := range 250 {
 		many = append(many, fmt.Sprintf("planted: /%d%s: x", n, strings.Repeat("é", 300)))
@@ -357,7 +357,7 @@ func TestProcessThatLeftItsUnitIsReported(t *testing.T) {
 
 // Attack: under another grant of theirs somebody runs a process whose environment is mapped from a file system that
 // never answers. Reading it would wait for ever, and no residue would be reported any more.
-func TestThreatUnreadableEnvironmentDelaysNoReport(t *testing.T) {
+func TestThreat_UnreadableEnvironmentDelaysNoReport(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)
@@ -396,7 +396,7 @@ func TestThreatUnreadableEnvironmentDelaysNoReport(t *testing.T) {
 }
 
 // Attack: more processes than the agent remembers of one grant keep it busy for ever.
-func TestThreatRememberedProcessesAreBounded(t *testing.T) {
+func TestThreat_AgentTracksOnlyALimitedNumberOfProcessesPerGrant(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)
@@ -415,7 +415,7 @@ func TestThreatRememberedProcessesAreBounded(t *testing.T) {
 	}
 }
 
-func TestAKeptDHCPClientIsReportedWithItsScript(t *testing.T) {
+func TestDHCPClientLeftRunningIsReportedWithItsScript(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)

@@ -55,7 +55,7 @@ func newReport(what statement.ReportWhat, n int) statement.Report {
 	return r
 }
 
-func TestReportsOfEndsReplaceOthers(t *testing.T) {
+func TestGrantEndReportsEvictRoutineReportsFromFullQueue(t *testing.T) {
 	a := newReportingHost(t)
 	a.maxWaiting = 4
 	for n, what := range []statement.ReportWhat{statement.SessionOpened, statement.SessionClosed, statement.CommandRan,
@@ -158,7 +158,7 @@ func TestWaitingReportsAreBounded(t *testing.T) {
 	}
 }
 
-func TestAnyReasonIsReported(t *testing.T) {
+func TestRefusalIsReportedEvenWithInvalidOrLongReason(t *testing.T) {
 	a := newReportingHost(t)
 	for _, why := range []string{"two\nlines", "\xff", strings.Repeat("é", statement.MaxReason)} {
 		a.Refused("sudo", "alice", "", why)
@@ -169,7 +169,7 @@ func TestAnyReasonIsReported(t *testing.T) {
 	}
 }
 
-func TestRefusedReportsAreLimited(t *testing.T) {
+func TestOnlyLimitedNumberOfRejectedReportsIsKeptOnDisk(t *testing.T) {
 	a := newReportingHost(t)
 	a.maxRefused = 2
 	for n := range 5 {
@@ -184,7 +184,7 @@ func TestRefusedReportsAreLimited(t *testing.T) {
 }
 
 // No broker takes reports. alice runs sudo again and again under two grants; erin does so before and after.
-func TestOnePersonsReportsDisplaceNobodyElses(t *testing.T) {
+func TestOneUsersReportsDoNotEvictOtherUsersReports(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	grant := func(p statement.Person) broker.Stem {
 		return m.StoreGrant(m.Deployment.Dossier(p, "db-admin", "db1", 600, brokertest.Key(t), "bob"))
@@ -221,7 +221,7 @@ func TestOnePersonsReportsDisplaceNobodyElses(t *testing.T) {
 }
 
 // Readers look for gaps only between a grant's start and its end.
-func TestEachRunOfDroppedReportsLeavesAGapBeforeTheNextEnd(t *testing.T) {
+func TestDroppedReportsLeaveSequenceGapBeforeNextGrantEnd(t *testing.T) {
 	a := newReportingHost(t)
 	a.maxQueued = 2
 	for range 3 {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestPodmansHelpersAreNotLeftBehind(t *testing.T) {
+func TestPodmanHelpersAreNotReportedAsLeftoverProcesses(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)

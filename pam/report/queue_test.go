@@ -47,7 +47,7 @@ func (h *diskHost) killWhileSaving(files int) (wasSaving bool) {
 	return wasSaving
 }
 
-func TestAReportIsKeptWhenAnotherTakesItsNumber(t *testing.T) {
+func TestReportIsKeptWhenItsSequenceNumberIsReusedAfterKill(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

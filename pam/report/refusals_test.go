@@ -4,7 +4,7 @@ package report
 
 import "testing"
 
-func TestRefusalOfOneGrantHidesNoneOfAnother(t *testing.T) {
+func TestRepeatedRefusalsAreDeduplicatedPerGrant(t *testing.T) {
 	l := &newReportingHost(t).refusals
 	if !l.allow("root", "a", "no") || !l.allow("root", "b", "no") {
 		t.Error("the first refusal under a grant is not reported")

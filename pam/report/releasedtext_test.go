@@ -9,7 +9,7 @@ import (
 )
 
 // These texts are in signed reports, which may have been queued or logged by an earlier release.
-func TestReportsKeepTheirReleasedText(t *testing.T) {
+func TestReportTextsMatchEarlierReleases(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{mergedPrefix, "%d sessions of this grant closed"},
 		{storage.EndedByExpiry.PastTense(), "lapsed"},

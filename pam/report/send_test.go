@@ -174,7 +174,7 @@ func (h *testHost) sessions() (all []string) {
 	return all
 }
 
-func TestEndsOvertakeRoutineReports(t *testing.T) {
+func TestGrantEndReportsOvertakeRoutineReports(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionOpened, 100)
 	h.add(statement.GrantEnded, 2)
@@ -197,7 +197,7 @@ func TestEndsOvertakeRoutineReports(t *testing.T) {
 	}
 }
 
-func TestAnEndThatOvertakesSaysSoAndComesAgainInItsTurn(t *testing.T) {
+func TestGrantEndReportThatSkipsTheQueueIsSentAgainInItsTurn(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionOpened, 20)
 	h.Ended(broker.GrantID(someGrant).Stem(), storage.EndedHow(broker.EndedByRevoke), 2, 5, false)
@@ -219,7 +219,7 @@ func TestAnEndThatOvertakesSaysSoAndComesAgainInItsTurn(t *testing.T) {
 }
 
 // An end that went ahead without a second one would leave its grant incomplete for ever.
-func TestAnEndStaysInItsTurnWhileItsSecondReportCannotBeSaved(t *testing.T) {
+func TestGrantEndReportDoesNotSkipTheQueueIfItCannotBeSentAgainLater(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionOpened, 20)
 	h.add(statement.GrantEnded, 1)
@@ -230,7 +230,7 @@ func TestAnEndStaysInItsTurnWhileItsSecondReportCannotBeSaved(t *testing.T) {
 	}
 }
 
-func TestEveryReportThatOvertakesSaysSo(t *testing.T) {
+func TestEveryReportSentOutOfOrderIsMarked(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionOpened, 20)
 	h.add(statement.LogRefused, 1)
@@ -246,7 +246,7 @@ func TestEveryReportThatOvertakesSaysSo(t *testing.T) {
 	}
 }
 
-func TestAFewReportsStayInOrder(t *testing.T) {
+func TestSmallBacklogIsSentInOrder(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionClosed, leastOvertaken-1)
 	h.add(statement.GrantEnded, 1)
@@ -256,7 +256,7 @@ func TestAFewReportsStayInOrder(t *testing.T) {
 	}
 }
 
-func TestRemovedReportsLeaveAGapAlsoAfterOvertaking(t *testing.T) {
+func TestDeletedReportsLeaveSequenceGapEvenAfterReordering(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionOpened, 30)
 	h.add(statement.GrantEnded, 2)
@@ -272,7 +272,7 @@ func TestRemovedReportsLeaveAGapAlsoAfterOvertaking(t *testing.T) {
 	}
 }
 
-func TestReportsOfEndsAreBoundedToo(t *testing.T) {
+func TestQueuedGrantEndReportsAreBounded(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.maxWaiting = 5
 	h.add(statement.GrantEnded, 30)

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/hosttest/mounttest"
 )
 
-func TestAHostThatKeepsReturningToOneSnapshotLosesNoNewReport(t *testing.T) {
+func TestHostRepeatedlyRevertedToVMSnapshotLosesNoNewReport(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

@@ -91,7 +91,7 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []system.Session)
 	return reported
 }
 
-func TestSudoLogEntriesMatchSessions(t *testing.T) {
+func TestEachSudoLogEntryIsAttributedToTheSessionThatRanIt(t *testing.T) {
 	now := time.Now()
 	asked := func(ms int, as statement.Account) system.Session {
 		return system.Session{Caller: "alice", Account: as,
@@ -162,7 +162,7 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 
 // Attack: sudo's refusal contains what the person typed, which differs each time. This would fill the record of all
 // brokers.
-func TestThreatDifferingRefusalsAreBounded(t *testing.T) {
+func TestThreat_ReportsOfDistinctSudoRefusalsAreBounded(t *testing.T) {
 	a := newReportingHost(t)
 	m := a.Machine
 	const many = 40
@@ -187,7 +187,7 @@ func TestThreatDifferingRefusalsAreBounded(t *testing.T) {
 	}
 }
 
-func TestSessionsThatWaitForSudosLogAreLimited(t *testing.T) {
+func TestSessionsAwaitingSudoLogEntryAreLimited(t *testing.T) {
 	r := &sudoRuns{file: sudolog.Log{Path: "sudo.json"}, waiting: map[broker.Stem]bool{}}
 	for n := range maxSessions + 1 {
 		r.sessionStarted(system.Session{Service: "sudo", Asked: int64(n)})
@@ -233,7 +233,7 @@ func TestSudoRunIsReportedAfterItsGrantEnded(t *testing.T) {
 }
 
 // alice runs a command with sudo and cancels her grant at once. The command still waits for its line in sudo's log.
-func TestAGrantsLastSudoRunIsReportedBeforeTheEndThatClosesItsAccount(t *testing.T) {
+func TestLastSudoCommandIsReportedBeforeFinalGrantEndReport(t *testing.T) {
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	passTime := func(a *reportingHost) {
@@ -289,7 +289,7 @@ func TestAGrantsLastSudoRunIsReportedBeforeTheEndThatClosesItsAccount(t *testing
 }
 
 // The agent is killed after a sudo run, and the grant ends before the next agent has read the run's line.
-func TestTheEndOfAGrantWaitsForTheLinesThatTheLastAgentLeft(t *testing.T) {
+func TestRestartedAgentReadsSudosLogBeforeReportingAGrantsEnd(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	stem := m.StoreGrant(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 	ran := m.Clock.Wall()

@@ -40,7 +40,7 @@ func (h *testHost) summedRuns() (runs []int) {
 	return runs
 }
 
-func TestRunsPastTheBudgetAreSummedUpAtOnceAndThenEveryFewMinutes(t *testing.T) {
+func TestSudoCommandsOverTheDailyLimitAreSentAsPeriodicSummaries(t *testing.T) {
 	h := newSpentHost(t)
 	for _, runs := range []int{5, 7, 1} {
 		h.queueRuns(someGrant, runs, "/usr/bin/id")
@@ -69,7 +69,7 @@ func TestRunsPastTheBudgetAreSummedUpAtOnceAndThenEveryFewMinutes(t *testing.T) 
 	}
 }
 
-func TestTheLastNumberLeavesOutReportsThatWereSummedUp(t *testing.T) {
+func TestLastSequenceNumberExcludesSummarizedReports(t *testing.T) {
 	h := newSpentHost(t)
 	h.add(statement.SessionOpened, 5)
 	h.send(100, false)
@@ -81,7 +81,7 @@ func TestTheLastNumberLeavesOutReportsThatWereSummedUp(t *testing.T) {
 	}
 }
 
-func TestSummingUpHidesNoGap(t *testing.T) {
+func TestSummarizingReportsHidesNoSequenceGap(t *testing.T) {
 	h := newSpentHost(t)
 	h.add(statement.SessionOpened, 5)
 	h.add(statement.GrantEnded, 1)
@@ -95,7 +95,7 @@ func TestSummingUpHidesNoGap(t *testing.T) {
 }
 
 // The agent is killed after it has added a report to the sum, and before it has removed the report's file.
-func TestAReportIsSummedUpOnce(t *testing.T) {
+func TestReportIsCountedInSummaryOnceDespiteAgentKill(t *testing.T) {
 	h := newSpentHost(t)
 	h.queueRuns(someGrant, 3, "/usr/bin/id")
 	h.Flush()
@@ -111,7 +111,7 @@ func TestAReportIsSummedUpOnce(t *testing.T) {
 }
 
 // Attack: brokers claim that a budget is spent, so that the host forgets commands or an entry and leaves no gap.
-func TestThreatBrokersAloneMakeNoHostSumUp(t *testing.T) {
+func TestThreat_BrokersCannotForceHostToSummarizeReports(t *testing.T) {
 	for what, hasBudget := range map[statement.ReportWhat]bool{statement.SessionOpened: false, statement.GrantEnded: true} {
 		h := newBatchingHost(t, brokertest.New(t, nil))
 		h.hasBudget = hasBudget

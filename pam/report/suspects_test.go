@@ -33,7 +33,7 @@ func giveOnly(a *reportingHost, stem broker.Stem, uid uint32) {
 	b.reach.uids = []uint32{uid}
 }
 
-func TestResidueIsLaidOnlyOnWhoCouldHaveLeftIt(t *testing.T) {
+func TestChangesAreAttributedOnlyToGrantsThatCouldHaveMadeThem(t *testing.T) {
 	h := newFileMachine(t)
 	h.Enforce()
 	a := h.startAndLook()
@@ -58,7 +58,7 @@ func TestResidueIsLaidOnlyOnWhoCouldHaveLeftIt(t *testing.T) {
 	}
 }
 
-func TestAnAccountThatEqualsRootIsNotCleared(t *testing.T) {
+func TestChangesAreAttributedToAGrantWhoseAccountWasEquivalentToRoot(t *testing.T) {
 	h := newFileMachine(t)
 	h.plant("etc/group", "docker:x:9:postgres\n")
 	h.Enforce()
@@ -80,7 +80,7 @@ func TestAnAccountThatEqualsRootIsNotCleared(t *testing.T) {
 	}
 }
 
-func TestAnAccountThatIsFoundLateIsNotCleared(t *testing.T) {
+func TestChangesAreAttributedToAGrantWhoseAccountWasLookedUpLate(t *testing.T) {
 	h := newFileMachine(t)
 	h.Enforce()
 	var directoryUp atomic.Bool
@@ -104,7 +104,7 @@ func TestAnAccountThatIsFoundLateIsNotCleared(t *testing.T) {
 	}
 }
 
-func TestChangeBeforeAGrantsFirstUseIsNotItsHolders(t *testing.T) {
+func TestChangeBeforeGrantsFirstUseIsNotAttributedToIt(t *testing.T) {
 	h := newFileMachine(t)
 	h.Enforce()
 	a := h.startAndLook()
@@ -119,7 +119,7 @@ func TestChangeBeforeAGrantsFirstUseIsNotItsHolders(t *testing.T) {
 	}
 }
 
-func TestGrantStaysUnusedOnlyOverAnOrderlyRestart(t *testing.T) {
+func TestUnusedGrantCountsAsUsedAfterTheAgentIsKilled(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)
@@ -133,7 +133,7 @@ func TestGrantStaysUnusedOnlyOverAnOrderlyRestart(t *testing.T) {
 }
 
 // The previous agent may have stopped before it saved anything about the grant.
-func TestAGrantFromBeforeTheAgentStartedIsNotCleared(t *testing.T) {
+func TestChangesAreAttributedToAGrantThatBeganBeforeTheAgentStarted(t *testing.T) {
 	h := newFileMachine(t)
 	h.Enforce()
 	a := h.startAndLook()

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestTypedCommandHidesOnlyTheValuesOfVariables(t *testing.T) {
+func TestReportedSudoCommandMasksOnlyEnvironmentValues(t *testing.T) {
 	for typed, want := range map[string]string{
 		"sudo -n -u postgres id -un":           "id -un",
 		"sudo -D /tmp id":                      "sudo -D /tmp id",
@@ -48,7 +48,7 @@ func FuzzTypedCommand(f *testing.F) {
 }
 
 // Where sudo writes no log of ours, a run does not wait for its line.
-func TestRunWithoutOurLogIsReportedAsTyped(t *testing.T) {
+func TestSudoCommandIsReportedAsTypedWhenSudoLogIsUnavailable(t *testing.T) {
 	h := newReportingHost(t)
 	h.sudoRuns.sessionStarted(system.Session{N: 1, Stem: "abcdefghijklmnopqrstuvwx27", Service: "sudo", Caller: "alice",
 		Account: "root", Opened: h.clock.Now(), Asked: time.Now().UnixNano(), Cmdline: "sudo\x00id\x00"})

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestCommandIsTakenOnceUntilItsRequestIsDropped(t *testing.T) {
+func TestApprovedCommandIsRememberedAsRunUntilItsRequestIsDeleted(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	request := statement.HashOf([]byte("a request"))
 	stem := broker.StemOf(request)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/hosttest/mounttest"
 )
 
-func TestCopiesLeaveSpaceInRun(t *testing.T) {
+func TestUnsavedChangesAreCopiedToTheRunDirectoryOnlyIfItHasSpace(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

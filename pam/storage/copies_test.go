@@ -39,7 +39,7 @@ func startAgent(t *testing.T, dir, runDir string) *AgentDir {
 	return s
 }
 
-func TestTakeOverNeedsAnIdentity(t *testing.T) {
+func TestAgentCannotUseAStateDirectoryWithoutAReadableHostKey(t *testing.T) {
 	s := openAgentDir(t, t.TempDir())
 	if err := s.TakeOver(t.TempDir()); !errors.Is(err, ErrNotEnrolled) {
 		t.Errorf("without an enrolment: %v", err)
@@ -55,7 +55,7 @@ func TestTakeOverNeedsAnIdentity(t *testing.T) {
 	}
 }
 
-func TestNextAgentGetsTheUnsavedChanges(t *testing.T) {
+func TestRestartedAgentRecoversUnsavedChanges(t *testing.T) {
 	dir := t.TempDir()
 	runDir := t.TempDir()
 	s := startAgent(t, dir, runDir)
@@ -74,7 +74,7 @@ func TestNextAgentGetsTheUnsavedChanges(t *testing.T) {
 	}
 }
 
-func TestNextAgentKnowsThatAChangeMayBeLost(t *testing.T) {
+func TestRestartedAgentDetectsPossiblyLostChange(t *testing.T) {
 	for name, lose := range map[string]func(s *AgentDir){
 		"a copy could not be written": func(s *AgentDir) {
 			must(t, s.Put([]byte("old"), "file"))
@@ -102,7 +102,7 @@ func TestNextAgentKnowsThatAChangeMayBeLost(t *testing.T) {
 	}
 }
 
-func TestPowerCutLeavesAGapInTheReports(t *testing.T) {
+func TestPowerCutLeavesGapInReportSequence(t *testing.T) {
 	dir := t.TempDir()
 	for _, want := range []uint64{0, UnknownNumbers} {
 		runDir := t.TempDir()

@@ -37,7 +37,7 @@ func wantOldestRelease(t *testing.T, s *AgentDir, minor int, why string) {
 	}
 }
 
-func TestThePackageKnowsWhichReleasesCanReadThePolicy(t *testing.T) {
+func TestDowngradeCheckKnowsWhichReleasesCanReadStoredPolicy(t *testing.T) {
 	for version := 9; version <= policy.Version; version++ {
 		d := brokertest.New(t, func(doc *policy.Document) { doc.V = version })
 		release := policy.RulesFor(version) - 3 // each release has brought one version of the rules

@@ -22,7 +22,7 @@ import (
 	"pim-ssh/pam/hosttest/mounttest"
 )
 
-func TestEnrolRefuses(t *testing.T) {
+func TestEnrolRefusesInvalidExpiredOrForeignTokens(t *testing.T) {
 	d := brokertest.New(t, nil)
 	honest := func() TokenFile {
 		var f TokenFile
@@ -121,7 +121,7 @@ func TestEnrolSaysWhatIsWrongWithATokenFile(t *testing.T) {
 	}
 }
 
-func TestATokenEnrolsUntilTheEarlierOfItsTwoEnds(t *testing.T) {
+func TestHostTokenWorksOnlyUntilTheEarlierOfItsTwoExpiryTimes(t *testing.T) {
 	d := brokertest.New(t, nil)
 	end := brokertest.Now() + 100
 	for _, ends := range [][2]statement.Time{{end, end + 50}, {end + 50, end}} {
@@ -203,7 +203,7 @@ func TestStateDirectoryBelongsToOneMachine(t *testing.T) {
 	}
 }
 
-func TestEnrolmentFailsIfOldFilesStayOrNoKeyCanBeMade(t *testing.T) {
+func TestEnrolmentFailsIfOldFilesCannotBeRemovedOrNoKeyCanBeCreated(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

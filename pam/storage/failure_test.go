@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestOnlyALongCallIsAHungDisk(t *testing.T) {
+func TestDiskCountsAsHungOnlyWhenAReadOrWriteTakesTooLong(t *testing.T) {
 	for name, busy := range map[string]func(s *AgentDir, since time.Time){
 		"write": func(s *AgentDir, since time.Time) { s.unsaved.busyFrom = since },
 		"read": func(s *AgentDir, since time.Time) {
@@ -31,7 +31,7 @@ func TestOnlyALongCallIsAHungDisk(t *testing.T) {
 	}
 }
 
-func TestAMissingDirectoryHasNoSize(t *testing.T) {
+func TestStatfsFailsOnMissingDirectory(t *testing.T) {
 	s := openAgentDir(t, t.TempDir())
 	must(t, os.RemoveAll(s.dir))
 	if _, err := s.Statfs(); !errors.Is(err, unix.ENOENT) {
@@ -39,7 +39,7 @@ func TestAMissingDirectoryHasNoSize(t *testing.T) {
 	}
 }
 
-func TestARefusedPolicyIsNotSaved(t *testing.T) {
+func TestPolicyCountsAsUnsavedUntilFailedWriteIsRetried(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
 	repair := occupy(t, s.Path(HistoryFiles[0]))
 	must(t, s.Put(nil, HistoryFiles[0]))
@@ -53,7 +53,7 @@ func TestARefusedPolicyIsNotSaved(t *testing.T) {
 	}
 }
 
-func TestRefusedFilesDoNotHoldUpOtherKindsOfChange(t *testing.T) {
+func TestFailingWritesDoNotHoldUpDeletionsOrRecordsOfEndedGrants(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
 	for i := range maxRefusals {
 		path := fmt.Sprint("a", i)
@@ -71,7 +71,7 @@ func TestRefusedFilesDoNotHoldUpOtherKindsOfChange(t *testing.T) {
 	}
 }
 
-func TestTheReserveReturnsOnceEverythingIsSaved(t *testing.T) {
+func TestReservedDiskSpaceIsRestoredOnceEverythingIsSaved(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
 	must(t, os.RemoveAll(s.Path(reserveFile)))
 	repair := occupy(t, s.Path("file"))
@@ -89,7 +89,7 @@ func TestTheReserveReturnsOnceEverythingIsSaved(t *testing.T) {
 	}
 }
 
-func TestKindsOfError(t *testing.T) {
+func TestErrorsAreClassifiedAsDiskFullOrResourceShortage(t *testing.T) {
 	for err, want := range map[error][2]bool{unix.ENOSPC: {true}, unix.EDQUOT: {true}, unix.EIO: {},
 		unix.EMFILE: {1: true}, unix.ENFILE: {1: true}, unix.ENOMEM: {1: true}} {
 		if got := [2]bool{IsFull(err), IsShortage(err)}; got != want {

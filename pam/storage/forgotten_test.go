@@ -11,7 +11,7 @@ import (
 )
 
 // Whatever is added and however the clock moves, every added request stays covered, and none that is made later is.
-func TestForgottenCoversWhatWasAddedAndNothingLater(t *testing.T) {
+func TestSummaryOfPrunedRequestsCoversThemAllButNoLaterRequest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var f Forgotten
 		var added []broker.RequestSpan
@@ -35,7 +35,7 @@ func TestForgottenCoversWhatWasAddedAndNothingLater(t *testing.T) {
 	})
 }
 
-func TestForgottenTellsALimitedNumberOfPeopleApart(t *testing.T) {
+func TestSummaryOfPrunedRequestsTracksOnlyALimitedNumberOfUsers(t *testing.T) {
 	var f Forgotten
 	for n := range 2 * maxEarly {
 		span := broker.RequestSpan{Person: statement.Person(fmt.Sprint("p", n)), Asked: 1, Until: 9}

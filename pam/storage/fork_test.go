@@ -46,7 +46,7 @@ func keepBranch(t *testing.T, s *AgentDir, ref statement.PolicyRef) {
 	}
 }
 
-func TestKeepBranchRefusesAHashThatDoesNotNameThisBranch(t *testing.T) {
+func TestResolvingAPolicyForkFailsUnlessTheHashNamesThisHostsBranch(t *testing.T) {
 	s, d, rival := newForked(t)
 	for name, hash := range map[string]statement.Hash{
 		"the other branch":           rival.Ref().Hash,
@@ -59,7 +59,7 @@ func TestKeepBranchRefusesAHashThatDoesNotNameThisBranch(t *testing.T) {
 	}
 }
 
-func TestAResolvedForkStaysResolved(t *testing.T) {
+func TestResolvedPolicyForkStaysResolved(t *testing.T) {
 	s, d, rival := newForked(t)
 	keepBranch(t, s, d.Chain.Ref())
 	wantList(t, s, forkDir)
@@ -75,7 +75,7 @@ func TestAResolvedForkStaysResolved(t *testing.T) {
 	wantForked(t, s, "after root also named the other branch", false)
 }
 
-func TestAConfirmationCoversNoOtherBranchAndNoLaterFork(t *testing.T) {
+func TestResolvingAPolicyForkDoesNotAcceptOtherBranchesOrLaterForks(t *testing.T) {
 	s, d, rival := newForked(t)
 	putRival(t, s, withOperators(t, d, "dave", "alice")) // revision 3, which this host does not have yet
 	keepBranch(t, s, d.Chain.Ref())
@@ -87,13 +87,13 @@ func TestAConfirmationCoversNoOtherBranchAndNoLaterFork(t *testing.T) {
 	wantForked(t, s, "with a different revision 3", true)
 }
 
-func TestADamagedConfirmationResolvesNoFork(t *testing.T) {
+func TestPolicyForkStaysUnresolvedIfTheFileThatResolvedItIsDamaged(t *testing.T) {
 	s, d, _ := newForked(t)
 	writeAgentFile(t, s, append(encode(t, d.Chain.Ref()), 'x'), keptBranchFile)
 	wantForked(t, s, "with a damaged confirmation", true)
 }
 
-func TestDamagedEvidenceResolvesNoFork(t *testing.T) {
+func TestDamagedEvidenceDoesNotResolvePolicyFork(t *testing.T) {
 	name := PolicyName(2)
 	for damage, apply := range map[string]func(*testing.T, *AgentDir, statement.Proof){
 		"truncated": func(t *testing.T, s *AgentDir, _ statement.Proof) {
@@ -131,7 +131,7 @@ func TestAStrayFileIsNoEvidenceOfAFork(t *testing.T) {
 	wantForked(t, s, "with files that the agent did not write", false)
 }
 
-func TestKeepBranchReportsWhyItFailed(t *testing.T) {
+func TestFailureToResolveAPolicyForkIsReportedWithItsCause(t *testing.T) {
 	s, d, _ := newForked(t)
 	hash := d.Chain.Ref().Hash
 	if _, err := openAgentDir(t, t.TempDir()).KeepBranch(hash); !errors.Is(err, ErrNotEnrolled) {

@@ -86,7 +86,7 @@ func tearStep() int {
 	return 1
 }
 
-func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
+func TestTruncatedGrantProofIsRejectedAndSetAside(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	var journal strings.Builder
 	s := newEnrolled(t, deployment, &journal)
@@ -117,7 +117,7 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 	}
 }
 
-func TestTornPolicyRevisionStopsGranting(t *testing.T) {
+func TestTruncatedPolicyRevisionStopsGranting(t *testing.T) {
 	t.Parallel()
 	deployment := brokertest.New(t, nil)
 	s := newEnrolled(t, deployment, io.Discard)
@@ -141,7 +141,7 @@ func TestTornPolicyRevisionStopsGranting(t *testing.T) {
 	}
 }
 
-func TestTornTombstoneStillEnds(t *testing.T) {
+func TestGrantStaysEndedEvenIfTheRecordOfItsEndIsTruncated(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	request := statement.HashOf([]byte("a request"))
 	whole := encode(t, Tombstone{How: "return", At: brokertest.Now()})
@@ -154,7 +154,7 @@ func TestTornTombstoneStillEnds(t *testing.T) {
 	}
 }
 
-func TestTimesAndNotesTornAtAnyByte(t *testing.T) {
+func TestTruncatedFilesWithTimestampsOrRevisionNumbersAreNotTrusted(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	at := brokertest.Now()
 	for _, name := range []string{ContactFile, NewestTimeFile} {
@@ -193,7 +193,7 @@ func TestAnInterruptedWriteLeavesTheOldFile(t *testing.T) {
 	}
 }
 
-func TestADossierUnderAnotherNameIsRefused(t *testing.T) {
+func TestGrantProofUnderWrongFileNameIsRefused(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	s := newEnrolled(t, deployment, io.Discard)
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
@@ -211,7 +211,7 @@ func TestADossierUnderAnotherNameIsRefused(t *testing.T) {
 	}
 }
 
-func TestAForkStopsGrantingForGood(t *testing.T) {
+func TestPolicyForkStopsGrantingAcrossRestarts(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	s := newEnrolled(t, deployment, io.Discard)
 	one := withOperators(t, deployment, "dave", "gwen")
@@ -269,7 +269,7 @@ func TestPolicyIsTheNewestStoredRevision(t *testing.T) {
 	}
 }
 
-func TestLoadGivesEveryEndATombstone(t *testing.T) {
+func TestLoadingStateSavesARecordOfEveryGrantThatHasEnded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	var live, returned, lapsed broker.Dossier

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestALongHistoryIsSmallAndSurvivesDamage(t *testing.T) {
+func TestLongPolicyHistoryIsCompactAndSurvivesDamage(t *testing.T) {
 	d := brokertest.New(t, nil)
 	d.GrowHistory()
 	s := newEnrolled(t, d, io.Discard)
@@ -77,7 +77,7 @@ func TestTheHistoryOfAnotherDeploymentIsIgnored(t *testing.T) {
 }
 
 // A pool's token is renewed while the agent is still catching up.
-func TestAnAgentThatIsBehindItsTokenStarts(t *testing.T) {
+func TestAgentStartsWhenItsPolicyIsOlderThanItsToken(t *testing.T) {
 	d := brokertest.New(t, nil)
 	d.GrowHistory()
 	s := newEnrolled(t, d, io.Discard)
@@ -88,7 +88,7 @@ func TestAnAgentThatIsBehindItsTokenStarts(t *testing.T) {
 }
 
 // 0.4.0 wrote such a file, and then could not read it.
-func TestAnEnrolmentOfOver8MiBOpens(t *testing.T) {
+func TestEnrolmentFileOver8MiBLoads(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	d.GrowHistory()
@@ -96,7 +96,7 @@ func TestAnEnrolmentOfOver8MiBOpens(t *testing.T) {
 	must(t, loadAgentDir(t, s).PolicyError)
 }
 
-func TestPutPolicyReportsEachFileThatItCannotWrite(t *testing.T) {
+func TestSavingAPolicyFailsIfAnyOfItsFilesCannotBeWritten(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	newest := withOperators(t, d, "dave", "gwen")
@@ -109,7 +109,7 @@ func TestPutPolicyReportsEachFileThatItCannotWrite(t *testing.T) {
 	}
 }
 
-func TestLoadNeitherRewritesAnIntactHistoryNorReadsItsRevisionsAgain(t *testing.T) {
+func TestIntactPolicyHistoryIsNotRebuiltWhenItIsLoaded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	must(t, s.PutPolicy(withOperators(t, d, "dave", "gwen")))
@@ -128,7 +128,7 @@ func TestLoadNeitherRewritesAnIntactHistoryNorReadsItsRevisionsAgain(t *testing.
 	}
 }
 
-func TestNoRevisionIsLostUnlessAnIntactFileNamesANewerOne(t *testing.T) {
+func TestDamagedFileIsNotTakenAsEvidenceThatRevisionsWereLost(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	if s.HasLostRevisions(d.Chain) {
@@ -143,7 +143,7 @@ func TestNoRevisionIsLostUnlessAnIntactFileNamesANewerOne(t *testing.T) {
 }
 
 // Releases before 0.5.0 know only this form.
-func TestAShortHistoryIsSavedInsideTheEnrolment(t *testing.T) {
+func TestShortPolicyHistoryIsSavedInsideEnrolmentFile(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	data, err := s.Read(EnrolmentFile)
 	must(t, err)
@@ -152,7 +152,7 @@ func TestAShortHistoryIsSavedInsideTheEnrolment(t *testing.T) {
 	}
 }
 
-func TestAnEnrolmentIsKeptIfTheNextOnesHistoryCannotBeSaved(t *testing.T) {
+func TestOldEnrolmentIsKeptIfNewPolicyHistoryCannotBeSaved(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	next, err := s.LoadEnrolment()
@@ -169,7 +169,7 @@ func TestAnEnrolmentIsKeptIfTheNextOnesHistoryCannotBeSaved(t *testing.T) {
 	}
 }
 
-func TestAHistoryMayBeLargerThanOtherFiles(t *testing.T) {
+func TestPolicyHistoryMayExceedNormalFileSizeLimit(t *testing.T) {
 	s := openAgentDir(t, t.TempDir())
 	must(t, s.Put(nil, HistoryFiles[0]))
 	must(t, os.Truncate(s.Path(HistoryFiles[0]), maxFile+1))

@@ -29,7 +29,7 @@ func hang(t *testing.T, w *Waiter) (resume func()) {
 	}
 }
 
-func TestWaiterStartsNoCallWhileOneHangs(t *testing.T) {
+func TestNoDiskOperationStartsWhileAnEarlierOneHangs(t *testing.T) {
 	var w Waiter
 	resume := hang(t, &w)
 	if err := w.Do(func() error { return io.EOF }); !errors.Is(err, ErrHung) || w.overdueFor() > time.Hour {
@@ -63,7 +63,7 @@ func wantList(t *testing.T, s *AgentDir, dir string, want ...string) {
 	}
 }
 
-func TestHungDiskIsReadAsItLastWas(t *testing.T) {
+func TestReadsFromHungDiskReturnLastKnownContent(t *testing.T) {
 	s := openAgentDir(t, t.TempDir())
 	must(t, s.Put([]byte("a"), "read"), s.Put([]byte("b"), "unread"), s.Put([]byte("c"), "reports/unread"))
 	occupy(t, s.Path("unreadable"))
@@ -104,7 +104,7 @@ func TestHungDiskIsReadAsItLastWas(t *testing.T) {
 	}
 }
 
-func TestRememberedReportsAreBounded(t *testing.T) {
+func TestInMemoryReportCacheIsBounded(t *testing.T) {
 	s := openAgentDir(t, t.TempDir())
 	large := make([]byte, maxKnown)
 	for range 2 {
@@ -130,7 +130,7 @@ func TestSlowReadDoesNotReplaceALaterWrite(t *testing.T) {
 	wantFile(t, s, "reports/1", "new")
 }
 
-func TestLoadFailsIfAHungDiskHidesAFile(t *testing.T) {
+func TestLoadingStateFailsIfAHungDiskKeepsAFileFromBeingRead(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	must(t, s.Put(nil, TombstoneDir, machineID.String()+".json"))
 	loadAgentDir(t, s)

@@ -14,7 +14,7 @@ import (
 )
 
 // It changes a limit of the whole process, so it must not run in parallel.
-func TestAFileIsNotDamagedBecauseFileDescriptorsRanOut(t *testing.T) {
+func TestFileIsNotTreatedAsDamagedWhenFileDescriptorsRunOut(t *testing.T) {
 	s, err := NewAgentDir(t.TempDir(), slog.New(slog.DiscardHandler), time.Now)
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ type onWrite func()
 func (f onWrite) Write(line []byte) (int, error) { f(); return len(line), nil }
 
 // The files before and after the newest time are damaged, and their log lines start and end the shortage.
-func TestThreatAShortageDoesNotLoseTheNewestTime(t *testing.T) {
+func TestThreat_LatestTimeSeenIsNotLostWhenFileDescriptorsRunOut(t *testing.T) {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestThreatAShortageDoesNotLoseTheNewestTime(t *testing.T) {
 	}
 }
 
-func TestAShortageDoesNotVoidEarlierRequests(t *testing.T) {
+func TestDescriptorShortageDoesNotInvalidateEarlierRequests(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	var limit unix.Rlimit
 	if err := errors.Join(s.PutForgotten(Forgotten{}), unix.Getrlimit(unix.RLIMIT_NOFILE, &limit),

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestTopicsOfARestore(t *testing.T) {
+func TestCheckOfARestoreGivesSameResultOnPrunedPolicyHistory(t *testing.T) {
 	d := brokertest.New(t, topictest.Custodians("c1", "c2", "c3"))
 	body := statement.Restore{Head: d.Head(statement.KindRestore, "erin"), Epoch: 1, Size: 1, Root: statement.Hash{1}, Why: "fire"}
 	proof, err := statement.Sign(body, d.Keys["erin"], signtest.Ed25519("c1"), signtest.Ed25519("c2"))
@@ -23,7 +23,7 @@ func TestTopicsOfARestore(t *testing.T) {
 		topictest.Operator, topictest.Custodians("c2", "c3", "c4"))
 }
 
-func TestTopicsOfAPoolHostsLabels(t *testing.T) {
+func TestPoolHostHasTheSameLabelsInPrunedPolicyHistory(t *testing.T) {
 	e := Enrolment{Host: broker.Host{Name: "app-1"}, TokenBody: statement.HostToken{Pool: "app"}}
 	topictest.Compare(brokertest.NewWithPools(t, nil).Deployment, func(c policy.Chain) any { return fmt.Sprint(e.HostUnder(c)) },
 		func(doc *policy.Document) { delete(doc.Pools, "app") })

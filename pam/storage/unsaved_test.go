@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/hosttest/mounttest"
 )
 
-func TestRefusedChangesAreReadFromMemoryAndSavedLater(t *testing.T) {
+func TestFailedWritesAreReadFromMemoryAndSavedLater(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
 	var journal strings.Builder
 	s.log = slog.New(slog.NewTextHandler(&journal, nil))
@@ -46,7 +46,7 @@ func TestRefusedChangesAreReadFromMemoryAndSavedLater(t *testing.T) {
 	}
 }
 
-func TestUnsavedFilesAreListedWithoutTheirDirectory(t *testing.T) {
+func TestUnsavedFilesAreListedEvenIfDirectoryIsMissing(t *testing.T) {
 	s := openAgentDir(t, t.TempDir())
 	defer hang(t, &s.writes)()
 	s.Keep(nil, "new/1")
@@ -57,7 +57,7 @@ func TestUnsavedFilesAreListedWithoutTheirDirectory(t *testing.T) {
 	}
 }
 
-func TestFileThatComesAndGoesWhileTheDiskHangsLeavesNothing(t *testing.T) {
+func TestFileCreatedAndRemovedWhileDiskHangsIsNeverWritten(t *testing.T) {
 	s := openAgentDir(t, t.TempDir())
 	s.Keep(nil, "reports/saved")
 	wantList(t, s, ReportDir, "saved")
@@ -99,7 +99,7 @@ func TestRenameMovesTheNewestContent(t *testing.T) {
 	}
 }
 
-func TestTombstoneStaysOnDiskUntilItsReplacementIsSaved(t *testing.T) {
+func TestRecordOfAnEndedGrantStaysOnDiskUntilItsReplacementIsSaved(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
 	path := TombstoneDir + "/" + machineID.String() + ".json"
 	must(t, s.PutTombstone(machineID, Tombstone{}))
@@ -117,7 +117,7 @@ func TestTombstoneStaysOnDiskUntilItsReplacementIsSaved(t *testing.T) {
 	}
 }
 
-func TestAgentWritesNothingIntoANewEnrolment(t *testing.T) {
+func TestOldAgentStopsWritingAfterReenrolment(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
 	for _, isEnrolled := range []bool{false, true} {
 		must(t, os.RemoveAll(s.Path(identityFile)))
@@ -146,7 +146,7 @@ func TestFailedSyncIsLoggedUnlessTheDiskIsKnownToFail(t *testing.T) {
 	}
 }
 
-func TestEndsAreSavedOnAFullDisk(t *testing.T) {
+func TestGrantEndsAreSavedOnFullDisk(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

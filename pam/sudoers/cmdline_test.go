@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestCmdlineLeavesOutOnlyRulesThatCannotMatch(t *testing.T) {
+func TestSudoCommandLineExcludesOnlyTheRulesThatItCannotMatch(t *testing.T) {
 	rules := []policy.SudoRule{{As: "root", Commands: []policy.Command{"/bin/a x y", "/bin/b"}},
 		{As: "postgres", Commands: []policy.Command{policy.All}}}
 	for typed, want := range map[string]string{

@@ -49,7 +49,7 @@ func writeNewerRules(dir string) error {
 
 // An agent that is killed while it writes a grant's rules leaves the old file or the new one, and nothing else that
 // sudo reads.
-func TestRuleWriteKilledAtEachSystemCall(t *testing.T) {
+func TestRuleFileWriteIsAtomicWhenKilledAtAnySystemCall(t *testing.T) {
 	dir := t.TempDir()
 	want := map[string][]byte{}
 	for name, g := range map[string]broker.Grant{"old": older, "new": newer} {

@@ -108,8 +108,8 @@ func lockForTest(t *testing.T, file string) {
 	}
 }
 
-// TestNoEntryOfRealSudoIsLostWhileItsLogIsTaken: sudo runs side by side while the log is taken again and again.
-func TestNoEntryOfRealSudoIsLostWhileItsLogIsTaken(t *testing.T) {
+// TestNoSudoLogEntryIsLostWhileLogIsRotated: sudo runs side by side while the log is taken again and again.
+func TestNoSudoLogEntryIsLostWhileLogIsRotated(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	l := sudolog.Log{Path: filepath.Join(dir, "sudo.json"), Taken: filepath.Join(dir, "sudo-taken.json")}
@@ -164,7 +164,7 @@ func TestNoEntryOfRealSudoIsLostWhileItsLogIsTaken(t *testing.T) {
 
 // Attack: strange bytes in a command line, a directory or a variable make sudo write an entry that cannot be parsed,
 // which would hide the entries after it.
-func TestThreatStrangeBytesHideNoLaterEntry(t *testing.T) {
+func TestThreat_OddBytesInSudoLogHideNoLaterEntry(t *testing.T) {
 	dir := t.TempDir()
 	l := sudolog.Log{Path: filepath.Join(dir, "sudo.json"), Taken: filepath.Join(dir, "sudo-taken.json")}
 	sudo := sudoHere(t, l, "/usr/bin/printf")

@@ -28,7 +28,7 @@ func visudoWithout(t *testing.T, words string) Tools {
 	return older
 }
 
-func TestUnknownSettingsAreThoseThatVisudoRefuses(t *testing.T) {
+func TestSudoersSettingCountsAsUnsupportedIfVisudoRefusesIt(t *testing.T) {
 	settings := []string{"use_pty", "!no_such_flag", `passprompt="a, b"`, "no_such_text=a"}
 	got, err := tools.UnknownSettings(t.Context(), settings)
 	if err != nil || !slices.Equal(got, []string{"!no_such_flag", "no_such_text=a"}) {
@@ -37,7 +37,7 @@ func TestUnknownSettingsAreThoseThatVisudoRefuses(t *testing.T) {
 }
 
 // A visudo that fails must not pass for one that knows no setting: the drop-in would lose what makes sudo ask PAM.
-func TestBrokenVisudoGivesNoAnswer(t *testing.T) {
+func TestBrokenVisudoCausesAnErrorRatherThanUnsupportedSettings(t *testing.T) {
 	for _, visudo := range []string{"/usr/bin/false", "/nonexistent"} {
 		broken := Tools{Visudo: visudo}
 		_, probed := broken.Probe(t.Context())
@@ -48,7 +48,7 @@ func TestBrokenVisudoGivesNoAnswer(t *testing.T) {
 	}
 }
 
-func TestProbeLeavesAnAdministratorsLogAlone(t *testing.T) {
+func TestSudoLogFileSetByTheAdministratorIsNotOverridden(t *testing.T) {
 	const log = "/var/lib/sudo.json"
 	for text, free := range map[string]bool{
 		"": true,
@@ -75,7 +75,7 @@ func TestProbeLeavesAnAdministratorsLogAlone(t *testing.T) {
 }
 
 // Classic sudo may read the rules of a basic one too: Ubuntu has both.
-func TestRulesOfABasicSudoHaveNoEndAndNoSudoedit(t *testing.T) {
+func TestRulesForSudoRSHaveNoExpiryTimeAndForbidSudoedit(t *testing.T) {
 	given := visudoWithout(t, "NOTAFTER")
 	given.Log = "/var/lib/sudo.json"
 	basic, err := given.Probe(t.Context())
@@ -93,7 +93,7 @@ func TestRulesOfABasicSudoHaveNoEndAndNoSudoedit(t *testing.T) {
 	}
 }
 
-func TestToolsFollowTheLinkToSudo(t *testing.T) {
+func TestToolsAreChosenByTargetOfSudoSymlink(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(dir+"/rs", 0o755); err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func visudoExiting(t *testing.T, code int, word string) string {
 	return script(t, fmt.Sprintf("case $(cat) in *%s*) exit %d; esac", word, code))
 }
 
-func TestProbeTellsAnOldSudoFromABrokenOne(t *testing.T) {
+func TestOldSudoIsDistinguishedFromABrokenOne(t *testing.T) {
 	for _, c := range []struct {
 		visudo, cvtsudoers string
 		want               string // a part of the error, or the log and the terminal's log
@@ -177,14 +177,14 @@ func TestProbeTellsAnOldSudoFromABrokenOne(t *testing.T) {
 	}
 }
 
-func TestSettingIsNotUnknownIfVisudoCrashesOnIt(t *testing.T) {
+func TestSettingDoesNotCountAsUnsupportedIfVisudoCrashesOnIt(t *testing.T) {
 	crashes := Tools{Visudo: script(t, "case $(cat) in *one*two*) exit 1;; *two*) exit 2; esac")}
 	if got, err := crashes.UnknownSettings(t.Context(), []string{"one", "two"}); !errors.Is(err, ErrNoAnswer) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
 
-func TestBasicSudoGetsOnlyNamesAndPatternsThatItReadsCorrectly(t *testing.T) {
+func TestSudoRSGetsOnlyNamesAndPatternsThatItParsesCorrectly(t *testing.T) {
 	for _, c := range []struct {
 		basic    bool
 		code     int // of visudo, for the account o'brien and for a wildcard inside an argument

@@ -40,7 +40,7 @@ func drawGrant(t *rapid.T) broker.Grant {
 }
 
 // sudo's own parsers read all rules that policy allows exactly as intended.
-func TestSudoReadsRulesAsMeant(t *testing.T) {
+func TestSudoParsesGeneratedRulesAsIntended(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := drawGrant(t)
 		want := RulesOf(g)
@@ -54,7 +54,7 @@ func TestSudoReadsRulesAsMeant(t *testing.T) {
 	})
 }
 
-func TestSudoReadsAccountsOfDirectories(t *testing.T) {
+func TestSudoParsesRulesForUnusualDirectoryAccountNames(t *testing.T) {
 	for _, account := range []statement.Account{"ALICE", "NOPASSWD", `CORP\xab`, "o'brien@corp.example", "josé", "1.2.3.4"} {
 		want := []Rule{{account, account, "20301231235959Z", "ALL"}}
 		text, err := tools.render("", want)
@@ -65,7 +65,7 @@ func TestSudoReadsAccountsOfDirectories(t *testing.T) {
 }
 
 // The comparison gives the protection: it refuses every text with another meaning, even if sudo can parse it.
-func TestReadBackRefusesOtherRules(t *testing.T) {
+func TestGeneratedSudoersIsRefusedIfSudoReadsItDifferentlyThanIntended(t *testing.T) {
 	want := []Rule{{"alice", "root", "20301231235959Z", "/usr/bin/systemctl restart postgresql"}}
 	const rule = "alice ALL=(root) NOTAFTER=20301231235959Z NOPASSWD: /usr/bin/systemctl restart postgresql\n"
 	if err := tools.verify(t.Context(), []byte(rule), want, nil); err != nil {

@@ -14,7 +14,7 @@ const stem27 = broker.Stem("abcdefghijklmnopqrstuvwx27")
 
 var tools = Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers"}
 
-func TestReadBackRefusesWhatOurRulesNeverHave(t *testing.T) {
+func TestCheckOfGeneratedRulesRefusesSudoersSyntaxThatWeNeverWrite(t *testing.T) {
 	const (
 		rule = `{"User_List":[{"username":"alice"}],"Host_List":[{"hostname":"ALL"}],"Cmnd_Specs":[{"runasusers":` +
 			`[{"username":"root"}],"Options":[{"authenticate":false}],"Commands":[{"command":"/bin/id -u"}]}]}`
@@ -44,7 +44,7 @@ func TestReadBackRefusesWhatOurRulesNeverHave(t *testing.T) {
 }
 
 // Only values of the right type become text. Each of these would add or change a rule.
-func TestRenderRefusesUnsafeValues(t *testing.T) {
+func TestValuesThatCouldInjectASudoersRuleAreRefused(t *testing.T) {
 	good := Rule{"alice", "root", "20301231235959Z", "/usr/bin/id"}
 	for sentence, edit := range map[string]func(*Rule){
 		"a newline in the account":    func(r *Rule) { r.Account = "alice ALL=(ALL) NOPASSWD: ALL\nalice" },

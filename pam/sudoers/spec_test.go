@@ -8,7 +8,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestWhatARuleOfTheHostDoes(t *testing.T) {
+func TestSudoRulesAreClassifiedAsDenyAllPartialDenyOrExpiring(t *testing.T) {
 	type facts struct{ deniesAll, denies, hasNotAfter bool }
 	const end = "NOTAFTER=20300101000000Z "
 	partly := facts{denies: true}

@@ -103,7 +103,7 @@ func (h *commandHost) wantExit(want string) {
 	}
 }
 
-func TestTakeGivesTheCommandOnceAndSaysHowToRecordIt(t *testing.T) {
+func TestAgentHandsOutApprovedCommandOnceWithItsRecordingMode(t *testing.T) {
 	for record, want := range map[policy.Record]wire.Answer{
 		policy.RecordNone:     {Allow: true, Text: "uptime"},
 		policy.RecordOn:       {Allow: true, Text: "uptime", Record: "true"},
@@ -243,7 +243,7 @@ func TestLauncherGivesNoInputAndAFixedEnvironment(t *testing.T) {
 		"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin PWD=/ SHELL=/bin/sh USER=postgres\n", ""})
 }
 
-func TestLauncherRunsTheCommandOnlyOnceAndWhenToldTo(t *testing.T) {
+func TestApprovedCommandRunsOnlyOnceAndOnlyWhenTheAgentStartsIt(t *testing.T) {
 	h := newCommandHost(t, policy.RecordNone, "echo ran")
 	notStarted := outcome{statement.ExitNotRun, "", "the command was not started"}
 	for _, input := range []string{"", "start", "echo other\n"} {
@@ -265,7 +265,7 @@ func TestLauncherRunsTheCommandOnlyOnceAndWhenToldTo(t *testing.T) {
 	h.wantExit("0")
 }
 
-func TestLauncherRecordsOnlyIfTheRoleSaysSo(t *testing.T) {
+func TestApprovedCommandIsRecordedOnlyIfTheRoleSaysSo(t *testing.T) {
 	for record, want := range map[policy.Record]string{policy.RecordNone: "", policy.RecordOn: "echo ran: ran\n", policy.RecordRequired: "echo ran: ran\n"} {
 		h := newCommandHost(t, record, "echo ran")
 		recorded := h.receive(func(r *protocol.Receiver) string {
@@ -294,7 +294,7 @@ func TestLauncherRecordsOnlyIfTheRoleSaysSo(t *testing.T) {
 	}
 }
 
-func TestLauncherNeedsOnlyARequiredRecording(t *testing.T) {
+func TestRecordingFailureStopsCommandOnlyIfRecordingIsRequired(t *testing.T) {
 	refuse := func(r *protocol.Receiver) string { _ = r.Stop("the disk is full"); return "" }
 	h := newCommandHost(t, policy.RecordOn, "echo ran")
 	h.receive(refuse)
@@ -308,7 +308,7 @@ func TestLauncherNeedsOnlyARequiredRecording(t *testing.T) {
 	h.wantExit(strconv.Itoa(statement.NotStarted))
 }
 
-func TestLauncherDoesNotSayThatAnInterruptedCommandNeverRan(t *testing.T) {
+func TestLauncherReportsUnknownExitStatusForInterruptedCommand(t *testing.T) {
 	h := newCommandHost(t, policy.RecordRequired, "echo ran; exec tail -f /dev/null")
 	h.receive(func(r *protocol.Receiver) string {
 		_ = r.Accept(0)

@@ -86,7 +86,7 @@ func sudoAccount(user string) *wire.Account {
 	return &wire.Account{Service: "sudo", User: user, RUser: user}
 }
 
-func TestRequestIsAllowedOnceGranted(t *testing.T) {
+func TestSudoRequestIsAllowedOnlyWhileGrantCoversCommand(t *testing.T) {
 	s := newServerHost(t, nil)
 	alice := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID)
 	q := &wire.Ask{User: "alice", As: "root", Command: restart, Why: "INC-42"}
@@ -245,7 +245,7 @@ func TestRequestPrefersRoleThatNamesTheCommand(t *testing.T) {
 	}
 }
 
-func TestRequestIsRefusedWhileCutOff(t *testing.T) {
+func TestSudoRequestIsRefusedWhileHostIsOfflineOrObserving(t *testing.T) {
 	q := &wire.Ask{User: "alice", As: "root", Command: restart}
 	t.Run("it only observes", func(t *testing.T) {
 		s := newServerHost(t, nil)
@@ -266,7 +266,7 @@ func TestRequestIsRefusedWhileCutOff(t *testing.T) {
 }
 
 // Eligible people cannot fill the record either, also not with other words each time.
-func TestThreatRequestsAreBounded(t *testing.T) {
+func TestThreat_SudoRequestsAreRateLimitedPerUser(t *testing.T) {
 	s := newServerHost(t, nil)
 	alice := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID)
 	erin := hosttest.NewCaller(t, hosttest.ErinUID, hosttest.ErinUID)
@@ -295,7 +295,7 @@ func TestThreatRequestsAreBounded(t *testing.T) {
 }
 
 // Mallory takes every place on the socket and sends nothing. This does not delay sudo, and hardly delays alice.
-func TestThreatFullRequestSocketDelaysNobodyElse(t *testing.T) {
+func TestThreat_FullRequestSocketDelaysNobodyElse(t *testing.T) {
 	s := newServerHost(t, nil)
 	for range 200 { // as root here: the places are counted by uid
 		conn, err := net.Dial("unix", s.asks)
@@ -313,7 +313,7 @@ func TestThreatFullRequestSocketDelaysNobodyElse(t *testing.T) {
 	}
 }
 
-func TestAnAccountThatThePolicyLacksGetsACodeIfADirectoryMayAsk(t *testing.T) {
+func TestAccountNotInThePolicyCanRequestSudoIfSSOUsersAreEligible(t *testing.T) {
 	for eligible, want := range map[policy.Name]bool{"corp:dba": true, "alice": false} {
 		s := newServerHost(t, func(doc *policy.Document) {
 			brokertest.NewProvider(t, "corp").AddTo(doc)

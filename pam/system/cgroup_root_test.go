@@ -59,7 +59,7 @@ func startShell(t *testing.T, line string) *exec.Cmd {
 	return c
 }
 
-func TestSessionIsKilledAlone(t *testing.T) {
+func TestKillingSessionCgroupSparesOtherSessions(t *testing.T) {
 	unit := newCgroup(t)
 	one := startShell(t, "sleep 600; true")
 	two := startShell(t, "sleep 600; true")
@@ -176,7 +176,7 @@ func TestDeadProcessIsNotMoved(t *testing.T) {
 	}
 }
 
-func TestChangesReachEveryHierarchy(t *testing.T) {
+func TestCgroupOperationsApplyToEveryHierarchy(t *testing.T) {
 	one := t.TempDir() + "/s-1"
 	two := t.TempDir() + "/s-1"
 	both := Cgroup{[]string{one, two}}
@@ -190,7 +190,7 @@ func TestChangesReachEveryHierarchy(t *testing.T) {
 	}
 }
 
-func TestProcessesAreMovedAndSignalledOnlyByTheirCgroup(t *testing.T) {
+func TestMovingOrSignallingACgroupAffectsOnlyItsOwnProcesses(t *testing.T) {
 	unit := newCgroup(t)
 	from := unit.Child("s-1")
 	to := unit.Child("s-2")

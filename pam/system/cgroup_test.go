@@ -21,7 +21,7 @@ func moveProcess(p Cgroup, pid int) error {
 	return s.Add(pid)
 }
 
-func TestFindCgroupRefusesOtherPaths(t *testing.T) {
+func TestCgroupLookupRefusesMalformedOrMissingPaths(t *testing.T) {
 	trees, err := Hierarchies("/sys/fs/cgroup")
 	if err != nil {
 		t.Fatal(err)

@@ -48,7 +48,7 @@ func TestAHungNameServiceDelaysOneLookupAndKeepsKnownAccounts(t *testing.T) {
 	}
 }
 
-func TestDirectoryRemembersOnlyAnswersAndOnlySoMany(t *testing.T) {
+func TestAccountCacheIsBoundedAndKeepsOnlyDefiniteAnswers(t *testing.T) {
 	d := newDirectory(func(account statement.Account) (uint32, error) {
 		if account == "ghost" {
 			return 0, ErrNoAccount

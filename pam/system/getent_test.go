@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/hosttest/mounttest"
 )
 
-func TestGetentFindsTheNameThatAUIDHas(t *testing.T) {
+func TestGetentResolvesAccountToCanonicalNameOfItsUID(t *testing.T) {
 	getent := Getent(t.TempDir() + "/getent")
 	must(t, os.WriteFile(string(getent), []byte(`#!/bin/sh
 case $3 in
@@ -40,7 +40,7 @@ esac`), 0o755))
 	}
 }
 
-func TestWhichAccountsBelongToTheSystem(t *testing.T) {
+func TestSystemAccountsAreRecognizedByUIDOrNologinShell(t *testing.T) {
 	for account, want := range map[Account]bool{{UID: 999}: true, {UID: 1000}: false, {UID: 65534}: true,
 		{UID: 65535}:     true,
 		{UID: 1<<32 - 3}: false, {UID: 1<<32 - 2}: true, {UID: 1000, Shell: "/sbin/nologin"}: true,
@@ -51,7 +51,7 @@ func TestWhichAccountsBelongToTheSystem(t *testing.T) {
 	}
 }
 
-func TestLocalSystemAccountsAreInPasswd(t *testing.T) {
+func TestLocalSystemAccountMustHaveASystemUIDInThePasswdFile(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

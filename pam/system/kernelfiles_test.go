@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestKernelFilesFollowAProcessUntilItIsGone(t *testing.T) {
+func TestRereadingAProcFileGivesFreshContentUntilTheProcessExits(t *testing.T) {
 	child := exec.CommandContext(t.Context(), "sleep", "60")
 	if err := child.Start(); err != nil {
 		t.Fatal(err)

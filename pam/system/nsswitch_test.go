@@ -20,7 +20,7 @@ func FuzzParseSwitch(f *testing.F) {
 	})
 }
 
-func TestHintChangesALineOnlyAsFarAsNeeded(t *testing.T) {
+func TestNsswitchHintChangesLineOnlyAsFarAsNeeded(t *testing.T) {
 	for text, want := range map[string]string{
 		"no database\ngroup: files systemd sss":     "group: files systemd sss",
 		"group: [x] sss [NOTFOUND=return] # files":  "group: sss [NOTFOUND=return] files systemd",

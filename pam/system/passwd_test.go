@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestUIDsLookup(t *testing.T) {
+func TestUIDLookupReadsPasswdAndFallsBackToLibc(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "passwd")
 	write := func(text string) {
 		t.Helper()
@@ -62,7 +62,7 @@ func FuzzParsePasswd(f *testing.F) {
 	})
 }
 
-func TestPasswdHasOnlyWellFormedLines(t *testing.T) {
+func TestParsePasswdSkipsMalformedLines(t *testing.T) {
 	accounts := ParsePasswd(":x:0:0:::\nodd:x:0:minus:::\nalice:x:1:1:::\nbob:x:2:2:::\n")
 	for name, want := range map[string]uint32{"alice": 1, "bob": 2, "odd": 0, "": 0} {
 		if got, found := accounts.Find(name); got.UID != want || found != (want != 0) {

@@ -16,7 +16,7 @@ import (
 )
 
 // The caller is like sudo: its effective uid is root's, and its real uid is that of the user.
-func TestPeerIsKnownOnlyWhileItLives(t *testing.T) {
+func TestSocketPeerIsIdentifiedOnlyWhileItsProcessLives(t *testing.T) {
 	path := t.TempDir() + "/s"
 	listener, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	must(t, err)
@@ -60,7 +60,7 @@ func TestPeerIsKnownOnlyWhileItLives(t *testing.T) {
 	}
 }
 
-func TestMalformedStatusHasNoUID(t *testing.T) {
+func TestReadingAUIDFromAMalformedProcStatusFileFails(t *testing.T) {
 	for _, status := range []string{"", "Name:\tUid: 0 0 0\n", "Uid:\t0\n", "Uid:\tx\t0\t0\t0\n"} {
 		if uid, err := ParseRealUID(1, []byte(status)); err == nil {
 			t.Errorf("%q: %d", status, uid)
@@ -68,7 +68,7 @@ func TestMalformedStatusHasNoUID(t *testing.T) {
 	}
 }
 
-func TestParseStatIgnoresWhatANameClaims(t *testing.T) {
+func TestCraftedProcessNameCannotFoolTheProcStatParser(t *testing.T) {
 	const rest = " 2 3 4 5 0 0 0 0 0 0 0 0 0 0 0 0 0 0 99"
 	for line, want := range map[string]Stat{
 		"1 (a) T 9 (b) S" + rest: {Process{1, 99}, "a) T 9 (b", 2, 4, 5, false, false},

@@ -17,7 +17,7 @@ import (
 
 // Attack: a tool of this machine, or what it started, hangs, and the loop with it; or the tool is killed while
 // somebody's processes are frozen.
-func TestThreatHangingToolIsKilled(t *testing.T) {
+func TestThreat_HangingToolIsKilled(t *testing.T) {
 	marker := filepath.Join(t.TempDir(), "said")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -69,7 +69,7 @@ func connectWith(t *testing.T, keyType statement.KeyType, rightKey bool, handler
 	return host{client, deployment, public}
 }
 
-func TestBrokersSeeTheHostsKeyOverOneConnection(t *testing.T) {
+func TestBrokerCallsShareOneConnectionAuthenticatedByTheHostsKey(t *testing.T) {
 	for _, keyType := range []statement.KeyType{statement.Ed25519, statement.ECDSA} {
 		t.Run(string(keyType), func(t *testing.T) { submitTwice(t, keyType) })
 	}
@@ -93,7 +93,7 @@ func submitTwice(t *testing.T, keyType statement.KeyType) {
 	}
 }
 
-func TestRefusalsReachRoot(t *testing.T) {
+func TestBrokerRefusalsArePassedOnToAgent(t *testing.T) {
 	h := connect(t, true, func(w http.ResponseWriter, r *http.Request) {
 		refusal := &broker.Error{Kind: broker.Denied, Msg: "no", Hint: api.HintUnknownHost}
 		if strings.Contains(r.URL.Path, "tile") {
@@ -111,7 +111,7 @@ func TestRefusalsReachRoot(t *testing.T) {
 	}
 }
 
-func TestAStrangerGivesOnlyPolicies(t *testing.T) {
+func TestUnverifiedBrokerIsAskedForPoliciesWithoutSeeingTheHostsKey(t *testing.T) {
 	shown := make(chan []statement.Proof, 1)
 	h := connect(t, false, func(w http.ResponseWriter, r *http.Request) {
 		if len(r.TLS.PeerCertificates) > 0 {
@@ -130,7 +130,7 @@ func TestAStrangerGivesOnlyPolicies(t *testing.T) {
 	}
 }
 
-func TestAStreamCarriesFramesAndStatesAndEndsWithItsSession(t *testing.T) {
+func TestStreamRelaysBrokerUpdatesAndHostStateUntilItsSessionEnds(t *testing.T) {
 	lines := make(chan string)
 	h := connect(t, true, func(w http.ResponseWriter, r *http.Request) {
 		defer close(lines)
@@ -181,7 +181,7 @@ func TestACallEndsWithItsContext(t *testing.T) {
 	<-ended
 }
 
-func TestAnAgentOfAnotherVersionIsToldSo(t *testing.T) {
+func TestAgentOfAnotherVersionGetsRestartHint(t *testing.T) {
 	conn, err := net.Dial("unix", uplinktest.Start(t).Socket)
 	must(t, err)
 	defer conn.Close()

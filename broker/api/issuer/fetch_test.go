@@ -30,7 +30,7 @@ func jwkOf(t testing.TB, p *brokertest.Provider, use string) string {
 	return string(data)
 }
 
-func TestKeysComeOnlyFromTheProvidersServer(t *testing.T) {
+func TestOIDCKeyFetchRejectsWrongServerAndInvalidKeySets(t *testing.T) {
 	p := brokertest.NewProvider(t, "corp")
 	key := jwkOf(t, p, "sig")
 	other := jwkOf(t, brokertest.NewProvider(t, "corp"), "enc")
@@ -83,7 +83,7 @@ func TestKeysComeOnlyFromTheProvidersServer(t *testing.T) {
 	}
 }
 
-func TestOnlyADirectConnectionUsesTheProxy(t *testing.T) {
+func TestOIDCClientUsesProxyOnlyWithoutCustomDialer(t *testing.T) {
 	for _, dial := range []issuer.Dial{nil, new(net.Dialer).DialContext} {
 		client, err := issuer.HTTPClient("", dial)
 		if err != nil || (client.Transport.(*http.Transport).Proxy != nil) != (dial == nil) {
@@ -92,7 +92,7 @@ func TestOnlyADirectConnectionUsesTheProxy(t *testing.T) {
 	}
 }
 
-func TestLimitsOfAKeySet(t *testing.T) {
+func TestParseKeySetAcceptsLargestSetAndRejectsMalformedOnes(t *testing.T) {
 	key := jwkOf(t, brokertest.NewProvider(t, "corp"), "")
 	most := `{"keys":[` + strings.Repeat(key+",", idtoken.MaxKeys-1) + key + `]}`
 	if _, err := issuer.ParseKeySet(fmt.Appendf(nil, "%-*s", issuer.MaxKeySet, most)); err != nil {
@@ -118,7 +118,7 @@ func FuzzParseKeySet(f *testing.F) {
 	})
 }
 
-func TestAConnectionToASilentServerIsClosed(t *testing.T) {
+func TestHTTPClientClosesConnectionIfServerNeverAnswers(t *testing.T) {
 	client, err := issuer.HTTPClient("", nil)
 	if err != nil {
 		t.Fatal(err)

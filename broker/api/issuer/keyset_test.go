@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestOnlyTheMembersOfAKeyThatWeUseMatter(t *testing.T) {
+func TestParseKeySetValidatesOnlyJWKFieldsThatItUses(t *testing.T) {
 	type members = map[string]any
 	public := signtest.RSA(2048).PublicKey().(ssh.CryptoPublicKey).CryptoPublicKey().(*rsa.PublicKey)
 	want, err := idtoken.KeyOf("k1", public)

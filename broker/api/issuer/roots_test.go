@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/api/issuer/issuertest"
 )
 
-func TestOnlyUsersTrustTheSystemsRootsBesideCA(t *testing.T) {
+func TestOnlyUsersTrustSystemCAsInAdditionToTheProvidersConfiguredCA(t *testing.T) {
 	corp := issuertest.New(t)
 	rootsOf := func(client *http.Client, err error) *x509.CertPool {
 		if err != nil {

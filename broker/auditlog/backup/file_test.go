@@ -72,7 +72,7 @@ func read(data []byte, kind Kind, keys ...age.Identity) (string, [][]byte, error
 	return string(head.Signed), found, nil
 }
 
-func TestWriteAndRead(t *testing.T) {
+func TestBackupRoundTripsWithEachRecipientKey(t *testing.T) {
 	one := newKey(t)
 	other := newKey(t)
 	data := sealed(t, BackupKind, one.Recipient(), other.Recipient())
@@ -84,8 +84,8 @@ func TestWriteAndRead(t *testing.T) {
 	}
 }
 
-// TestNothingIsReadableWithoutTheKey searches the file for a known text, and tries another key.
-func TestNothingIsReadableWithoutTheKey(t *testing.T) {
+// TestBackupIsUnreadableWithoutItsKey searches the file for a known text, and tries another key.
+func TestBackupIsUnreadableWithoutItsKey(t *testing.T) {
 	data := sealed(t, BackupKind, newKey(t).Recipient())
 	for _, word := range []string{canary, "INC-42", "ledger", "head", "pim-ssh"} {
 		if bytes.Contains(data, []byte(word)) {
@@ -100,8 +100,8 @@ func TestNothingIsReadableWithoutTheKey(t *testing.T) {
 	}
 }
 
-// TestEachTruncationIsRefused cuts the file at 300 random places, and between age's chunks.
-func TestEachTruncationIsRefused(t *testing.T) {
+// TestTruncatedBackupIsRefused cuts the file at 300 random places, and between age's chunks.
+func TestTruncatedBackupIsRefused(t *testing.T) {
 	key := newKey(t)
 	data := sealed(t, BackupKind, key.Recipient())
 	random := mathrand.New(mathrand.NewPCG(4, 1))
@@ -119,8 +119,8 @@ func TestEachTruncationIsRefused(t *testing.T) {
 	}
 }
 
-// TestEachFlippedByteIsRefused changes one of 500 random bytes at a time.
-func TestEachFlippedByteIsRefused(t *testing.T) {
+// TestBackupWithFlippedByteIsRefused changes one of 500 random bytes at a time.
+func TestBackupWithFlippedByteIsRefused(t *testing.T) {
 	key := newKey(t)
 	data := sealed(t, BackupKind, key.Recipient())
 	random := mathrand.New(mathrand.NewPCG(4, 2))
@@ -138,7 +138,7 @@ func TestEachFlippedByteIsRefused(t *testing.T) {
 	}
 }
 
-func TestFileOfAnotherKindIsRefused(t *testing.T) {
+func TestNonBackupFileIsRefusedAsBackup(t *testing.T) {
 	key := newKey(t)
 	if _, _, err := read(sealed(t, RestoreKind, key.Recipient()), BackupKind, key); !errors.Is(err, ErrForeign) {
 		t.Errorf("a restore file as a backup: %v", err)
@@ -162,8 +162,9 @@ func TestFileOfAnotherKindIsRefused(t *testing.T) {
 	}
 }
 
-// TestLayout writes the decrypted content by hand: a backup must be readable without this program.
-func TestLayout(t *testing.T) {
+// TestDecryptedBackupHasDocumentedByteLayout writes the decrypted content by hand: a backup must be readable without
+// this program.
+func TestDecryptedBackupHasDocumentedByteLayout(t *testing.T) {
 	key := newKey(t)
 	opened, err := age.Decrypt(bytes.NewReader(sealed(t, BackupKind, key.Recipient())), key)
 	if err != nil {
@@ -191,7 +192,7 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-func TestParseKeys(t *testing.T) {
+func TestParseKeysAcceptsOnlyValidPublicKeysForEncryptingBackups(t *testing.T) {
 	good := newKey(t).Recipient().String()
 	if keys, err := ParseKeys([]string{good, good}); err != nil || len(keys) != 2 {
 		t.Errorf("%d keys, %v", len(keys), err)

@@ -90,7 +90,7 @@ func (s *testSeries) wantLeaves(name string, n int) {
 	}
 }
 
-func TestABadPartIsNamed(t *testing.T) {
+func TestBackupSeriesErrorIdentifiesMissingTruncatedOrForeignPart(t *testing.T) {
 	const second, third = "0001-000002.age", "0001-000003.age"
 	key := newKey(t)
 	other := newSeries(t, key, leaves()[1:], 3)
@@ -122,7 +122,7 @@ func TestABadPartIsNamed(t *testing.T) {
 	}
 }
 
-func TestALaterPartIsNoBackup(t *testing.T) {
+func TestIncrementalBackupIsRefusedWithoutItsEarlierParts(t *testing.T) {
 	s := newSeries(t, newKey(t), leaves(), 2)
 	s.must(os.Rename(s.path("0001-000002.age"), s.path("monday")))
 	if _, err := s.read("monday"); err == nil || !strings.Contains(err.Error(), "lacks the first 10 events") {
@@ -130,7 +130,7 @@ func TestALaterPartIsNoBackup(t *testing.T) {
 	}
 }
 
-func TestAStoppedBackupLeavesTheSeriesUsable(t *testing.T) {
+func TestInterruptedBackupLeavesSeriesUsable(t *testing.T) {
 	for when, c := range map[string]struct {
 		leaves int
 		undo   func(s *testSeries, newest []byte) // makes a complete third part look so
@@ -170,7 +170,7 @@ func TestAStoppedBackupLeavesTheSeriesUsable(t *testing.T) {
 	}
 }
 
-func TestEachCutOfACompressedFileIsRefused(t *testing.T) {
+func TestTruncatedCompressedBackupIsRefused(t *testing.T) {
 	s := newSeries(t, newKey(t), leaves()[100:], 1)
 	data, err := os.ReadFile(s.path("0001-000001.age"))
 	s.must(err)
@@ -221,7 +221,7 @@ func TestAnUncompressedBackupOpens(t *testing.T) {
 	}
 }
 
-func TestCompressedLayoutAndItsLimits(t *testing.T) {
+func TestCompressedBackupIsRefusedIfMalformedOrOversized(t *testing.T) {
 	after := append([]byte{0, 0, 0, 0, 0, 0, 1, 2}, bytes.Repeat([]byte{7}, 32)...)
 	head, all, err := readPlaintext(plaintextOf(frames([]byte("head"), after, nil, []byte("leaf"))))
 	if err != nil || string(head.Signed) != "head" || head.After.Size != 258 || head.After.Root[31] != 7 || len(all) != 1 {

@@ -58,7 +58,7 @@ func build(t testing.TB, from *Snapshot, leaves [][]byte) *Snapshot {
 	return c
 }
 
-func TestACarryoverFollowsFromTheEventsAloneAndNeverChanges(t *testing.T) {
+func TestArchiveSnapshotDependsOnlyOnEventsAndHasStableHash(t *testing.T) {
 	leaves := threeBundles(t)
 	atOnce := build(t, nil, leaves)
 	inSteps := build(t, build(t, build(t, nil, leaves[:256]), leaves[:512]), leaves)
@@ -80,7 +80,7 @@ func TestACarryoverFollowsFromTheEventsAloneAndNeverChanges(t *testing.T) {
 	}
 }
 
-func TestACarryoverKeepsTheEventsThatItsStateNames(t *testing.T) {
+func TestArchiveSnapshotKeepsEventsThatItsStateReferences(t *testing.T) {
 	leaves := threeBundles(t)
 	for _, size := range []int{256, 768} {
 		c := build(t, nil, leaves[:size])
@@ -122,7 +122,7 @@ func TestACarryoverKeepsTheEventsThatItsStateNames(t *testing.T) {
 	}
 }
 
-func TestABuilderRefusesAGapAndAPartOfABundle(t *testing.T) {
+func TestArchiveSnapshotCannotBeBuiltFromIncompleteEvents(t *testing.T) {
 	leaves := threeBundles(t)
 	b, err := NewBuilder(nil)
 	must(t, err)

@@ -39,7 +39,7 @@ func (r *memoryLog) grow(all [][]byte) {
 	r.head = head
 }
 
-func TestPathsAreThoseOfTlogTiles(t *testing.T) {
+func TestTilePathsFollowTlogTilesSpec(t *testing.T) {
 	r := newMemoryLog(t)
 	r.grow(testLeaves(600))
 	got := slices.Sorted(func(yield func(string) bool) {
@@ -68,7 +68,7 @@ func TestPathsAreThoseOfTlogTiles(t *testing.T) {
 	}
 }
 
-func TestPartialTileIsCutFromAWiderOne(t *testing.T) {
+func TestOlderMerkleTreeStaysReadableAfterItsPartialFilesAreDeleted(t *testing.T) {
 	leaves := testLeaves(300)
 	before := newMemoryLog(t)
 	now := newMemoryLog(t)
@@ -90,7 +90,7 @@ func TestPartialTileIsCutFromAWiderOne(t *testing.T) {
 	}
 }
 
-func TestGrowRefusesOtherLeaves(t *testing.T) {
+func TestMerkleTreeCannotBeExtendedIfEarlierLeavesHaveChanged(t *testing.T) {
 	leaves := testLeaves(100)
 	r := newMemoryLog(t)
 	r.grow(leaves[:50])
@@ -108,8 +108,8 @@ func TestGrowRefusesOtherLeaves(t *testing.T) {
 	}
 }
 
-// TestEachFlippedByteIsNamed flips each byte of a small record, and bytes of a large one.
-func TestEachFlippedByteIsNamed(t *testing.T) {
+// TestReadReportsWhichTileHasFlippedByte flips each byte of a small record, and bytes of a large one.
+func TestReadReportsWhichTileHasFlippedByte(t *testing.T) {
 	for size, stride := range map[int]int{5: 1, 300: 997} {
 		r := newMemoryLog(t)
 		r.grow(testLeaves(size))
@@ -127,7 +127,7 @@ func TestEachFlippedByteIsNamed(t *testing.T) {
 	}
 }
 
-func TestMissingOrTruncatedFileIsNamed(t *testing.T) {
+func TestReadReportsWhichTileIsMissingOrTruncated(t *testing.T) {
 	r := newMemoryLog(t)
 	r.grow(testLeaves(600))
 	for name, file := range r.files {

@@ -8,7 +8,7 @@ import (
 )
 
 // The sizes are those at which a level gets its first hash, or a full tile.
-func TestATreeGoesOnFromItsEdgeAlone(t *testing.T) {
+func TestMerkleTreeCanBeExtendedFromItsRightEdgeAlone(t *testing.T) {
 	whole := &Tree{}
 	resumed := &Tree{}
 	for _, size := range []uint64{logtree.Width, 3 * logtree.Width, logtree.Width * logtree.Width, logtree.Width * (logtree.Width + 2)} {

@@ -11,7 +11,7 @@ import (
 	"testing/fstest"
 )
 
-func TestFromFSReadsCompressedBundles(t *testing.T) {
+func TestGzippedEventFilesAreReadFromTheFileSystem(t *testing.T) {
 	leaves := [][]byte{[]byte("one"), []byte("two"), []byte("three")}
 	data := Compress(Compress(nil, gzip.DefaultCompression, leaves[:2]...), gzip.NoCompression, leaves[2])
 	files := fstest.MapFS{"tile/entries/000.p/3.gz": {Data: data}, "tile/0/000.gz": {Data: data},
@@ -50,7 +50,7 @@ func FuzzInflate(f *testing.F) {
 }
 
 // A broker reads its unfinished bundle at every start, and 255 policy revisions can take 50 MB.
-func TestInflateAllocatesAnUnfinishedBundleOnce(t *testing.T) {
+func TestDecompressingAPartlyFilledEventFileAllocatesItsMemoryOnce(t *testing.T) {
 	var data []byte
 	for range 40 {
 		data = Compress(data, gzip.NoCompression, make([]byte, 200_000))

@@ -26,9 +26,9 @@ func simpleHead(leaves [][]byte) statement.Hash {
 	}
 }
 
-// TestHeadsMatchASimpleImplementation grows records in steps of different sizes and compares their heads with
+// TestTreeHeadsMatchNaiveMerkleImplementation grows records in steps of different sizes and compares their heads with
 // simpleHead.
-func TestHeadsMatchASimpleImplementation(t *testing.T) {
+func TestTreeHeadsMatchNaiveMerkleImplementation(t *testing.T) {
 	leaves := testLeaves(700)
 	tree := &Tree{}
 	for i, leaf := range leaves {
@@ -63,8 +63,8 @@ func TestHeadsMatchASimpleImplementation(t *testing.T) {
 	}
 }
 
-// TestEmptyTree checks that an empty tree has a head of size 0 and no other.
-func TestEmptyTree(t *testing.T) {
+// TestEmptyMerkleTreeHasARootHashOnlyForSizeZero checks that an empty tree has a head of size 0 and no other.
+func TestEmptyMerkleTreeHasARootHashOnlyForSizeZero(t *testing.T) {
 	head, ok := (&Tree{}).Head(0)
 	if !ok || head.Root != simpleHead(nil) {
 		t.Errorf("%v %v", head, ok)

@@ -23,7 +23,7 @@ func TestPrefetchReadsEachFileOnce(t *testing.T) {
 	}
 }
 
-func TestPrefetchFallsBackAfterAnError(t *testing.T) {
+func TestAuditLogIsStillReadIfPrefetchingFails(t *testing.T) {
 	r := newMemoryLog(t)
 	r.grow(testLeaves(600))
 	missing := func(string) ([]byte, error) { return nil, fs.ErrNotExist }
@@ -32,7 +32,7 @@ func TestPrefetchFallsBackAfterAnError(t *testing.T) {
 	}
 }
 
-func TestAlteredPrefetchedFilesAreNamed(t *testing.T) {
+func TestReadReportsWhichPrefetchedTileWasAltered(t *testing.T) {
 	for _, name := range []string{"tile/entries/001", "tile/0/001"} {
 		honest := newMemoryLog(t)
 		lying := newMemoryLog(t)
@@ -46,7 +46,7 @@ func TestAlteredPrefetchedFilesAreNamed(t *testing.T) {
 	}
 }
 
-func TestNothingIsPrefetchedAfterALargeBundle(t *testing.T) {
+func TestPrefetchingStopsAfterAVeryLargeEventFile(t *testing.T) {
 	large := func(string) ([]byte, error) { return make([]byte, 50<<20), nil }
 	empty := func(string) ([]byte, error) { return nil, nil }
 	source := Prefetch(large, empty, 1100)

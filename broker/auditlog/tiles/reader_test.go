@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/protocol/logtree"
 )
 
-func TestReaderCachesTheLastBundlesThatFit(t *testing.T) {
+func TestReaderCachesAsManyRecentEventFilesAsFit(t *testing.T) {
 	r := newMemoryLog(t)
 	leaves := testLeaves(4 * logtree.Width)
 	r.grow(leaves)

@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestASoundCopyExcusesNothingInAnother(t *testing.T) {
+func TestVerifyRejectsAlteredLogCopyAfterVerifyingIntactOne(t *testing.T) {
 	o := &compromisedBroker{t: t, leaves: sampleLog(t)}
 	first, err := Verify(o.auditLog(), nil)
 	if err != nil {

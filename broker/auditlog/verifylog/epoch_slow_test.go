@@ -35,8 +35,9 @@ func (o *compromisedBroker) restore(epoch uint64, despite string) {
 	o.file(p, now)
 }
 
-// TestRestoreMayLeaveOutEventsWithAReason restores a backup with fewer events than the auditor and a host have seen.
-func TestRestoreMayLeaveOutEventsWithAReason(t *testing.T) {
+// TestRestoreThatLosesKnownEventsVerifiesOnlyIfItDeclaresTheLoss restores a backup with fewer events than the auditor
+// and a host have seen.
+func TestRestoreThatLosesKnownEventsVerifiesOnlyIfItDeclaresTheLoss(t *testing.T) {
 	restoredAt := uint64((&compromisedBroker{t, sampleLog(t)}).epoch())
 	ordinary := func(more uint64) string { return statement.BackupEnd{Events: restoredAt + more}.Despite("") }
 	for what, c := range map[string]struct {

@@ -21,7 +21,7 @@ func (o *compromisedBroker) epoch() int {
 	return 0
 }
 
-func TestRestoredRecordIsSound(t *testing.T) {
+func TestRestoredAuditLogVerifies(t *testing.T) {
 	o := &compromisedBroker{t, sampleLog(t)}
 	found, err := Verify(o.auditLog(), nil)
 	if err != nil {
@@ -33,9 +33,9 @@ func TestRestoredRecordIsSound(t *testing.T) {
 	}
 }
 
-// TestRestoreSettlesAClockThatRanAhead checks that events with a time in the future are sound only if a restore follows
-// them.
-func TestRestoreSettlesAClockThatRanAhead(t *testing.T) {
+// TestFutureDatedEventsVerifyOnlyIfRestoreFollows checks that events with a time in the future are sound only if a
+// restore follows them.
+func TestFutureDatedEventsVerifyOnlyIfRestoreFollows(t *testing.T) {
 	whole := &compromisedBroker{t, sampleLog(t)}
 	begun := whole.state().Epoch().Begun
 	whole.leaves = slices.DeleteFunc(whole.leaves, func(leaf []byte) bool {
@@ -55,7 +55,7 @@ func TestRestoreSettlesAClockThatRanAhead(t *testing.T) {
 	}
 }
 
-func TestForgedRestoreIsNamed(t *testing.T) {
+func TestVerifyReportsForgedRestore(t *testing.T) {
 	for does, edit := range map[string]func(o *compromisedBroker){
 		"leaves a live grant alone": func(o *compromisedBroker) {
 			at := o.epoch() + 1

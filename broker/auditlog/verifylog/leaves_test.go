@@ -30,7 +30,7 @@ func leavesOf(leaves [][]byte) iter.Seq2[[]byte, error] {
 	}
 }
 
-func TestSoundBackup(t *testing.T) {
+func TestIntactBackupVerifiesWithSameResultAsLiveAuditLog(t *testing.T) {
 	o := &compromisedBroker{t, sampleLog(t)}
 	whole, err := VerifyLeaves(o.backup())
 	if err != nil {
@@ -103,9 +103,9 @@ func TestAlteredBackupIsRefused(t *testing.T) {
 	}
 }
 
-// TestOlderBackupIsSound verifies a backup without the newest events. Their loss must be explained in the restore, not
-// in the backup.
-func TestOlderBackupIsSound(t *testing.T) {
+// TestBackupWithoutNewestEventsVerifies verifies a backup without the newest events. Their loss must be explained in
+// the restore, not in the backup.
+func TestBackupWithoutNewestEventsVerifies(t *testing.T) {
 	o := &compromisedBroker{t, sampleLog(t)}
 	newest := o.auditLog().Signed
 	older := &compromisedBroker{t, slices.Clone(o.leaves[:o.first("GrantOpened")-2])}

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/auditlog/tiles"
 )
 
-func TestRecordWithClusterChangesIsSound(t *testing.T) {
+func TestAuditLogWithClusterChangesVerifies(t *testing.T) {
 	o := &compromisedBroker{t: t, leaves: sampleLog(t)}
 	found, err := Verify(o.auditLog(), nil)
 	if err != nil || found.Events != uint64(len(o.leaves)) {
@@ -17,8 +17,9 @@ func TestRecordWithClusterChangesIsSound(t *testing.T) {
 	}
 }
 
-// TestForgedClusterChangesAreNamed has an attacker's broker forge who is in the cluster, and which rules it follows.
-func TestForgedClusterChangesAreNamed(t *testing.T) {
+// TestVerifyReportsForgedClusterChanges has an attacker's broker forge who is in the cluster, and which rules it
+// follows.
+func TestVerifyReportsForgedClusterChanges(t *testing.T) {
 	later := func(o *compromisedBroker, kind string, n int) int {
 		i := o.first("BrokerAdded")
 		for n > 0 {

@@ -6,8 +6,9 @@ import (
 	"pim-ssh/broker/brokertest"
 )
 
-// TestRecordedLogsAreSound replays the logs in package fsm's test data, which include the results of proposers' checks.
-func TestRecordedLogsAreSound(t *testing.T) {
+// TestAuditLogsRecordedByStateMachineTestsPassVerification replays the logs in package fsm's test data, which include
+// the results of proposers' checks.
+func TestAuditLogsRecordedByStateMachineTestsPassVerification(t *testing.T) {
 	for _, folder := range []string{"released", "rules5"} {
 		t.Run(folder, func(t *testing.T) {
 			replay, _ := NewReplayAfter(nil, brokertest.Now()+366*24*3600)

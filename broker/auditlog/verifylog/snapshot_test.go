@@ -45,7 +45,7 @@ func without(prefix string, source logtree.Source) logtree.Source {
 	}
 }
 
-func TestARecordIsVerifiedFromItsCarryoverOn(t *testing.T) {
+func TestAuditLogVerifiesStartingFromArchiveSnapshot(t *testing.T) {
 	o, from := archivedOnce(t)
 	dropped := func(o *compromisedBroker) AuditLog {
 		r := o.auditLog()

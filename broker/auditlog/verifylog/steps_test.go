@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestALongRecordIsReadInSteps(t *testing.T) {
+func TestLongAuditLogIsReadAndVerifiedInBatches(t *testing.T) {
 	var leaves [][]byte
 	for i := range 5*logtree.Width + 7 {
 		leaves = append(leaves, fmt.Appendf(nil, "leaf %d.", i))

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestHonestRecordIsSound(t *testing.T) {
+func TestUntamperedAuditLogVerifies(t *testing.T) {
 	o := &compromisedBroker{t: t, leaves: sampleLog(t)}
 	seen := uint64(0)
 	found, err := Verify(o.auditLog(), func(e Event) {
@@ -30,9 +30,9 @@ func TestHonestRecordIsSound(t *testing.T) {
 		found.Refused)
 }
 
-// TestForgedEventsAreNamed has an attacker rewrite the log, build a new tree over it and sign that. Nobody saw an
-// earlier checkpoint: only the rules and the people's own signatures can show the forgery.
-func TestForgedEventsAreNamed(t *testing.T) {
+// TestForgedEventsAreDetectedEvenIfAuditLogIsSignedAgain has an attacker rewrite the log, build a new tree over it and
+// sign that. Nobody saw an earlier checkpoint: only the rules and the people's own signatures can show the forgery.
+func TestForgedEventsAreDetectedEvenIfAuditLogIsSignedAgain(t *testing.T) {
 	for does, c := range map[string]struct {
 		how   func(o *compromisedBroker) (index int)
 		named string
@@ -145,8 +145,8 @@ func copyTime(o *compromisedBroker, to, from int) {
 	o.leaves[to] = []byte(text[:start] + at + text[start+strings.Index(text[start:], ","):])
 }
 
-// TestRecordMustAgreeWithEarlierCheckpoints verifies logs that follow the rules, but differ from what others saw.
-func TestRecordMustAgreeWithEarlierCheckpoints(t *testing.T) {
+// TestAuditLogMustAgreeWithEarlierCheckpoints verifies logs that follow the rules, but differ from what others saw.
+func TestAuditLogMustAgreeWithEarlierCheckpoints(t *testing.T) {
 	whole := &compromisedBroker{t: t, leaves: sampleLog(t)}
 	short := &compromisedBroker{t: t, leaves: sampleLog(t)[:whole.first("RequestFiled")]}
 	forked := &compromisedBroker{t: t, leaves: slices.Clone(short.leaves)}

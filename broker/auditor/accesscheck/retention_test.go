@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAShorterRetentionExcusesNothingDuringItsDelay(t *testing.T) {
+func TestShorterRecordingRetentionAppliesOnlyAfterItsDelay(t *testing.T) {
 	type revision struct{ day, keep statement.Seconds } // the story begins with 30 days
 	for name, c := range map[string]struct {
 		revisions []revision

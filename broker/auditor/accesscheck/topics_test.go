@@ -15,7 +15,7 @@ func runningUnder(c policy.Chain, g *broker.Grant) *Access {
 	return &Access{Grant: g, From: 1, Remarks: []Remark{{Kind: Running}}, chain: c, revision: 1, now: brokertest.Now()}
 }
 
-func TestTopicsOfRecordings(t *testing.T) {
+func TestRecordingChecksSkipOnlyIrrelevantRevisions(t *testing.T) {
 	rec := &Recording{revision: 1}
 	sealed := brokertest.Now().Add(-20 * statement.Day)
 	for name, rule := range map[string]func(policy.Chain) any{
@@ -30,7 +30,7 @@ func TestTopicsOfRecordings(t *testing.T) {
 	}
 }
 
-func TestTopicsOfARecordedRole(t *testing.T) {
+func TestCheckWhetherRoleIsRecordedSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	d := brokertest.New(t, brokertest.WithRecordings)
 	g := &broker.Grant{Role: "db-admin"}
 	topictest.Compare(d, func(c policy.Chain) any { return runningUnder(c, g).IsRecorded() },

@@ -24,7 +24,7 @@ func verdictOf(a *Access) string {
 	return strings.Join(slices.Compact(words), " ")
 }
 
-func TestTheVerdictTellsWhatIsMissingFromWhatIsWrong(t *testing.T) {
+func TestVerdictIsIncompleteForMissingDataAndFailedForAlteredData(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*story)
 		want   string
@@ -58,7 +58,7 @@ func TestTheVerdictTellsWhatIsMissingFromWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestARecordingThatWasNotReadCountsByItsAnchors(t *testing.T) {
+func TestRecordingWithLoggedGapIsIncompleteEvenBeforeItIsRead(t *testing.T) {
 	s := newStory(t)
 	s.reports[2].Anchor.Gaps = 1
 	s.read()
@@ -73,7 +73,7 @@ func TestARecordingThatWasNotReadCountsByItsAnchors(t *testing.T) {
 	}
 }
 
-func TestAnApprovalByAStrangerHidesNothing(t *testing.T) {
+func TestApprovalByNonApproverCannotHideHostsOrSessions(t *testing.T) {
 	for _, who := range []statement.Person{"nobody", "mallory", "alice"} {
 		for name, narrow := range map[string]func(*statement.Decision){
 			"a host":          func(d *statement.Decision) { d.Hosts = []statement.HostName{"db1"} },
@@ -174,7 +174,7 @@ func TestASudoRunBelongsToTheGrantThatAllowedIt(t *testing.T) {
 	})
 }
 
-func TestNobodyIsToldToWaitForARemovedHost(t *testing.T) {
+func TestAuditorIsNotToldToWaitForAHostThatWasRemoved(t *testing.T) {
 	for name, now := range map[string]statement.Seconds{"during the grant": 100, "after the grant": statement.Day} {
 		t.Run(name, func(t *testing.T) {
 			s := newStory(t)

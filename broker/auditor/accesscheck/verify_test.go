@@ -60,7 +60,7 @@ func output(text string) recording.Event {
 	return recording.Event{Kind: recording.KindOutput, Data: []byte(text)}
 }
 
-func TestEachPieceThatBrokersDropOrChangeIsNamed(t *testing.T) {
+func TestRecordingCheckReportsChunksThatBrokersDropOrAlter(t *testing.T) {
 	runStories(t, map[string]storyCase{
 		"nothing is changed":    {func(*story) {}, "12345", ""},
 		"the first is dropped":  {dropChunks(1, 1), "2345", "missing 1-1"},
@@ -103,7 +103,7 @@ func TestEachPieceThatBrokersDropOrChangeIsNamed(t *testing.T) {
 	})
 }
 
-func TestWhatTheHostsOwnKeyReplacesIsNamed(t *testing.T) {
+func TestReplacedRecordingChunksAreDetectedEvenIfSignedWithHostsKey(t *testing.T) {
 	runStories(t, map[string]storyCase{
 		"a second piece of one number": {func(s *story) {
 			s.others = [][][]byte{{s.seal(3, s.key, nil, output("x"))}}
@@ -119,7 +119,7 @@ func TestWhatTheHostsOwnKeyReplacesIsNamed(t *testing.T) {
 	})
 }
 
-func TestWhatTheRecordLacksIsNamed(t *testing.T) {
+func TestRecordingCheckReportsWhatIsMissingFromAuditLog(t *testing.T) {
 	listed := func(s *story) { s.in.Listed = []Listed{{firstID, "db1", "s-1", s.at(10)}} }
 	ran := func(s *story, session string, at statement.Seconds) {
 		s.report(statement.CommandRan, at, nil)
@@ -224,7 +224,7 @@ func TestARecordingIsMatchedWithItsSessionInAnyOrderOfReports(t *testing.T) {
 	})
 }
 
-func TestAnEndAheadOfOtherReportsDoesNotShowThatAllHaveCome(t *testing.T) {
+func TestHostReportsAreNotAssumedCompleteIfEndOfGrantArrivesOutOfOrder(t *testing.T) {
 	// The host sends the end, the end of another grant, the session, and the end again. The record has the first so many.
 	arrived := func(count int, now statement.Seconds) func(*story) {
 		return func(s *story) {
@@ -300,7 +300,7 @@ func (s *story) remove(by statement.Person, at statement.Seconds) {
 		Identity: must(statement.KeyOf(s.key.PublicKey())), Why: "scrapped"}, by))
 }
 
-func TestOnlyTheGrantsOwnHostIsBelieved(t *testing.T) {
+func TestRecordingMustBeSignedByEnrolledHostOfGrant(t *testing.T) {
 	allForged := "forged, " + strings.Repeat("forged, ", 5) + "reports-missing"
 	runStories(t, map[string]storyCase{
 		"no operator signed the enrolment": {func(s *story) { s.enrolBy("mallory") }, "", allForged},
@@ -327,7 +327,7 @@ func TestOnlyTheGrantsOwnHostIsBelieved(t *testing.T) {
 	})
 }
 
-func TestAnotherMachineOfItsNameDoesNotStandInForAHost(t *testing.T) {
+func TestRecordingIsNotVerifiedAgainstAnotherHostWithTheSameName(t *testing.T) {
 	silent := func(change func(*story)) func(*story) {
 		return func(s *story) { s.reports = nil; change(s) }
 	}
@@ -361,7 +361,7 @@ func TestAnotherMachineOfItsNameDoesNotStandInForAHost(t *testing.T) {
 	})
 }
 
-func TestExpiryByAnEarlierKeepIsTheBrokersWord(t *testing.T) {
+func TestWarningAboutExpiredRecordingNamesCurrentAndEarlierRetention(t *testing.T) {
 	s := newStory(t)
 	s.AdoptPolicy(s.SignPolicy(s.NextPolicy(func(doc *policy.Document) {
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: 400 * statement.Day}
@@ -373,7 +373,7 @@ func TestExpiryByAnEarlierKeepIsTheBrokersWord(t *testing.T) {
 	}
 }
 
-func TestARecordingMustFitTheSignedGrant(t *testing.T) {
+func TestRecordingMustMatchAccountAndWindowOfAnApprovedGrant(t *testing.T) {
 	late := func(s *story) {
 		s.chunks[4] = s.seal(5, s.key, nil, recording.Event{Kind: recording.KindOutput, At: 90 * time.Minute, Data: []byte("5")})
 		s.reports[2].Anchor.Newest = s.hash(5)
@@ -403,7 +403,7 @@ func TestARecordingMustFitTheSignedGrant(t *testing.T) {
 	})
 }
 
-func TestAHostOfAPoolNeedsAProvidersKeyThatBrokersDidNotChoose(t *testing.T) {
+func TestPoolHostsRecordingIsUnconfirmedIfOnlyBrokersVouchForProviderKey(t *testing.T) {
 	var listed policy.KeySet
 	p := brokertest.NewWithPools(t, func(doc *policy.Document) {
 		withRecordings(doc)
@@ -429,7 +429,7 @@ func TestAHostOfAPoolNeedsAProvidersKeyThatBrokersDidNotChoose(t *testing.T) {
 	s.expect(t, "12345", "unconfirmed")
 }
 
-func TestAGrantOfADirectorysPersonOutlivesTheProvidersKey(t *testing.T) {
+func TestSSOUserGrantVerifiesWithOldProviderKeyFromAuditLog(t *testing.T) {
 	var listed policy.KeySet
 	corp := brokertest.NewProvider(t, "corp")
 	key := brokertest.Key(t)
@@ -454,7 +454,7 @@ func TestAGrantOfADirectorysPersonOutlivesTheProvidersKey(t *testing.T) {
 	s.expect(t, "12345", "")
 }
 
-func TestABreakGlassEntryIsVerifiedByItsReports(t *testing.T) {
+func TestBreakGlassRecordingIsVerifiedAgainstHostReports(t *testing.T) {
 	entry := func(logs int) func(*story) {
 		return func(s *story) {
 			s.record(func(h *recording.Header) {
@@ -504,7 +504,7 @@ func TestABreakGlassEntryIsVerifiedByItsReports(t *testing.T) {
 	})
 }
 
-func TestRemarksHaveNumbersTimesAndRecipients(t *testing.T) {
+func TestRecordingWarningsGiveChunkNumbersTimesAndRecipients(t *testing.T) {
 	s := newStory(t)
 	dropChunks(2, 3)(s)
 	s.identities = []age.Identity{must(signtest.NewAgeIdentity())}
@@ -517,7 +517,7 @@ func TestRemarksHaveNumbersTimesAndRecipients(t *testing.T) {
 	}
 }
 
-func TestAStoreWithoutEndIsLeft(t *testing.T) {
+func TestRecordingReadGivesUpOnBrokerThatSendsEndlessChunks(t *testing.T) {
 	s := newStory(t)
 	a := &Access{ID: s.in.ID, chain: s.Chain}
 	endless := Store{"b1", func(Listed) iter.Seq2[[]byte, error] {

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAnArchiveHoldsTheRecordAndNamesItsDamage(t *testing.T) {
+func TestArchiveVerificationNamesEachAlteredOrMissingFile(t *testing.T) {
 	m := newMonthsLog(t)
 	dir, a := m.filled()
 	size := a.Newest().Size

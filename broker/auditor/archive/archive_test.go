@@ -43,7 +43,7 @@ func withChangedFile(t testing.TB, dir, name string, change func([]byte) []byte,
 
 func remove([]byte) []byte { return nil }
 
-func TestAppendIsSafeToRepeat(t *testing.T) {
+func TestArchiveAppendIsIdempotent(t *testing.T) {
 	m := newMonthsLog(t)
 	wantWhole := func(t *testing.T, dir string) {
 		t.Helper()
@@ -104,7 +104,7 @@ func TestAppendIsSafeToRepeat(t *testing.T) {
 	})
 }
 
-func TestPeriodsEndWithTheirMonthOrSize(t *testing.T) {
+func TestArchivePeriodEndsAtMonthEndOrSizeLimit(t *testing.T) {
 	const january = statement.Time(1767225600)
 	ends := NewEnds(0, january.Add(70*statement.Day))
 	for _, e := range []struct {
@@ -122,7 +122,7 @@ func TestPeriodsEndWithTheirMonthOrSize(t *testing.T) {
 	}
 }
 
-func TestAPeriodHasTheTilesThatItFills(t *testing.T) {
+func TestArchivedPeriodListsTheAuditLogFilesThatItsEventsComplete(t *testing.T) {
 	p := Period{First: 255 * logtree.Width, LogHead: statement.LogHead{Size: 257 * logtree.Width}}
 	want := []string{"tile/entries/255", "tile/entries/256", "tile/0/255", "tile/0/256", "tile/1/000"}
 	if got := p.auditLogFiles(); !slices.Equal(got, want) {

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheIndexGivesTheAnswersOfTheWholeRecordFromFewEvents(t *testing.T) {
+func TestArchiveIndexLookupMatchesFullScanButReadsFewEvents(t *testing.T) {
 	m := newMonthsLog(t)
 	dir, a := m.filled()
 	var all []event.Event

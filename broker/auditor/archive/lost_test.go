@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAnArchiveGoesOnBehindALostPeriod(t *testing.T) {
+func TestArchiveStaysUsableAfterOnePeriodsEventsAreLost(t *testing.T) {
 	m := newMonthsLog(t)
 	dir := t.TempDir()
 	a, err := Open(t.Context(), placeAt(t, dir), m.Chain)

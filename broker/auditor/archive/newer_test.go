@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/rules/event"
 )
 
-func TestAnArchiveUnderNewerRulesIsNotDamaged(t *testing.T) {
+func TestArchiveFromNewerReleaseIsUnsupportedNotDamaged(t *testing.T) {
 	m := newMonthsLog(t)
 	m.leaves[0] = bytes.Replace(m.leaves[0], fmt.Appendf(nil, `"rules":%d`, event.Rules), []byte(`"rules":99`), 1)
 	m.sign()

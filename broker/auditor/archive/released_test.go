@@ -23,7 +23,7 @@ import (
 
 var update = flag.Bool("update", false, "add to testdata what it lacks")
 
-func TestAnArchiveOfFormat1StaysSound(t *testing.T) {
+func TestArchiveWrittenByEarlierReleaseStillVerifies(t *testing.T) {
 	const dir = "testdata/format1"
 	if _, err := os.Stat(dir); err != nil && *update {
 		m := newMonthsLog(t)
@@ -83,7 +83,7 @@ func oneOfEachKind(t *testing.T) map[string]event.Event {
 	return all
 }
 
-func TestTheIndexOfEachKindOfEventNeverChanges(t *testing.T) {
+func TestArchiveIndexEntryForEachKindOfEventNeverChanges(t *testing.T) {
 	const path = "testdata/index.txt"
 	text, err := os.ReadFile(path)
 	must(t, err)

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAWrongClockDoesNotMakeAReportAForgery(t *testing.T) {
+func TestHostReportWithWrongClockIsNotTreatedAsForged(t *testing.T) {
 	d := brokertest.New(t, nil)
 	checker := eventcheck.New(hostverify.Trust{Chain: d.Chain})
 	head := d.Head(statement.KindReport, "")

@@ -31,7 +31,7 @@ const (
 	atReturn  = 12
 )
 
-func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
+func TestEvidenceFolderVerdictReportsMissingAndForgedData(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*story)
 		sound  bool
@@ -88,7 +88,7 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 	}
 }
 
-func TestAnAuditorFromADirectorySignsAFolder(t *testing.T) {
+func TestSSOAuditorCanSignEvidenceFolder(t *testing.T) {
 	s := newStory(t)
 	corp := brokertest.NewProvider(t, "corp")
 	s.revise(func(doc *policy.Document) {
@@ -107,7 +107,7 @@ func TestAnAuditorFromADirectorySignsAFolder(t *testing.T) {
 }
 
 // b1 pads its log, so that the folder's events lie after the end of b2's.
-func TestAPaddedLogIsComparedWithTheShorterOnes(t *testing.T) {
+func TestEvidenceExportDetectsForkedLogEvenIfBrokerAddsFillerEvents(t *testing.T) {
 	s := newStory(t)
 	s.others = []AuditLog{s.auditLog("b2", s.secondLog)}
 	padding := make([]event.Event, len(s.Events))
@@ -122,7 +122,7 @@ func TestAPaddedLogIsComparedWithTheShorterOnes(t *testing.T) {
 	}
 }
 
-func TestAFolderHasReportsAboutOthersOnlyIfAsked(t *testing.T) {
+func TestEvidenceIncludesOtherUsersReportsOnlyOnRequest(t *testing.T) {
 	s := newStory(t)
 	for _, s.config.AllReports = range []bool{false, true} {
 		var all []byte
@@ -148,7 +148,7 @@ func wantNamed(t *testing.T, dir fs.FS, deployment statement.Hash, file, why str
 	}
 }
 
-func TestEachFileThatIsAlteredMissingSwappedOrAddedIsNamed(t *testing.T) {
+func TestEvidenceCheckReportsAlteredMissingSwappedOrAddedFiles(t *testing.T) {
 	s := newStory(t)
 	s.others = []AuditLog{s.auditLog("b2", s.secondLog)}
 	whole := s.folder()
@@ -181,7 +181,7 @@ func TestEachFileThatIsAlteredMissingSwappedOrAddedIsNamed(t *testing.T) {
 	}
 }
 
-func TestAnAuditorsKeyForgesNothing(t *testing.T) {
+func TestAuditorKeyCannotForgeEvidence(t *testing.T) {
 	s := newStory(t)
 	whole := s.folder()
 	id := s.Chain.Deployment()
@@ -239,7 +239,7 @@ func TestAnAuditorsKeyForgesNothing(t *testing.T) {
 	}
 }
 
-func TestCheckpointsOfOtherBrokersMustAgree(t *testing.T) {
+func TestEvidenceExportFailsIfBrokersCheckpointsDisagree(t *testing.T) {
 	s := newStory(t)
 	s.others = []AuditLog{s.auditLog("b2", s.secondLog)}
 	s.open("erin") // b2 is behind
@@ -252,7 +252,7 @@ func TestCheckpointsOfOtherBrokersMustAgree(t *testing.T) {
 	}
 }
 
-func TestSSHKeygenVerifiesEachStatement(t *testing.T) {
+func TestSSHKeygenVerifiesEverySignedMessageInEvidenceFolder(t *testing.T) {
 	dir, _ := newStory(t).write()
 	run := func(stdin []byte, words ...string) error {
 		cmd := exec.Command(words[0], words[1:]...)
@@ -290,7 +290,7 @@ func TestSSHKeygenVerifiesEachStatement(t *testing.T) {
 	}
 }
 
-func TestWhatMacOSAndWindowsAddIsMarkedUnverified(t *testing.T) {
+func TestMacOSAndWindowsMetadataFilesAreMarkedUnverified(t *testing.T) {
 	s := newStory(t)
 	files := s.folder()
 	for _, name := range []string{".DS_Store", "events/._5.json", "__MACOSX/events/._5.json", "policy/Thumbs.db", "Desktop.ini"} {
@@ -302,7 +302,7 @@ func TestWhatMacOSAndWindowsAddIsMarkedUnverified(t *testing.T) {
 	}
 }
 
-func TestAFileWhoseNameIsNoTextIsNamedInJSON(t *testing.T) {
+func TestNonUTF8FileNameIsReportedInJSONVerdict(t *testing.T) {
 	s := newStory(t)
 	files := s.folder()
 	files["._caf\xe9"] = &fstest.MapFile{}
@@ -313,7 +313,7 @@ func TestAFileWhoseNameIsNoTextIsNamedInJSON(t *testing.T) {
 	wantNamed(t, files, s.Chain.Deployment(), "caf\ufffd", "added")
 }
 
-func TestAFolderLeadsNowhereElseAndIsBounded(t *testing.T) {
+func TestEvidenceCheckRefusesSymlinksAndOversizedFiles(t *testing.T) {
 	s := newStory(t)
 	dir, _ := s.write()
 	for _, name := range []string{"events/5.json", "policy"} {
@@ -330,7 +330,7 @@ func TestAFolderLeadsNowhereElseAndIsBounded(t *testing.T) {
 	}
 }
 
-func TestWritingIsWholeAndOverwritesNothing(t *testing.T) {
+func TestEvidenceExportIsAtomicAndNeverOverwrites(t *testing.T) {
 	s := newStory(t)
 	parent := t.TempDir()
 	dir := filepath.Join(parent, "new")

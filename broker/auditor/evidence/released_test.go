@@ -12,7 +12,7 @@ import (
 )
 
 // Each release may word the README differently, so a verifier must never compare it with its own.
-func TestAFolderWithAnEarlierReleasesReadmeVerifies(t *testing.T) {
+func TestEvidenceFolderWithOlderReadmeStillVerifies(t *testing.T) {
 	s := newStory(t)
 	files := s.folder()
 	files[fileReadme] = &fstest.MapFile{Data: []byte("This folder is evidence from pim-ssh. This text is only for reading.\n")}
@@ -23,7 +23,7 @@ func TestAFolderWithAnEarlierReleasesReadmeVerifies(t *testing.T) {
 }
 
 // Up to 0.4.0, a folder lacked the block or restore that had revoked a grant.
-func TestOnlyAFolderOfAnEarlierFormatMayLackTheCauseOfARevocation(t *testing.T) {
+func TestOnlyOldEvidenceFormatMayOmitCauseOfRevocation(t *testing.T) {
 	s := newStory(t)
 	s.Events[atReturn] = &event.GrantRevoked{Header: s.Events[atReturn].Head(), Grant: s.grant.ID, Person: "dave",
 		Why: broker.Reason{Text: "blocked"}}
@@ -39,7 +39,7 @@ func TestOnlyAFolderOfAnEarlierFormatMayLackTheCauseOfARevocation(t *testing.T) 
 }
 
 // A restore names its rules, and is in the evidence of each grant that it revoked.
-func TestAFolderWithNewerRulesIsNotDamaged(t *testing.T) {
+func TestEvidenceFromNewerReleaseIsUnsupportedNotDamaged(t *testing.T) {
 	s := newStory(t)
 	s.Add(&event.EpochBegun{Epoch: 1, Rules: event.Rules + 1, Person: "dave", Proof: s.Chain.Proofs()[0]})
 	s.causes = s.Events[len(s.Events)-1:]

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAFolderIsVerifiedOnlyIfItsHostsHaveClosedTheirAccounts(t *testing.T) {
+func TestEvidenceIsIncompleteUntilHostReportsEndOfGrant(t *testing.T) {
 	s := newStory(t)
 	s.others = []AuditLog{s.auditLog("b2", s.secondLog)}
 	if _, v := s.write(); v.Verdict.State != verdict.Verified || v.Accesses[0].Verdict.State != verdict.Verified {
@@ -33,14 +33,14 @@ func TestAFolderIsVerifiedOnlyIfItsHostsHaveClosedTheirAccounts(t *testing.T) {
 	}
 }
 
-func TestAFolderThatOnlyAMinorityOfBrokersSignedIsIncomplete(t *testing.T) {
+func TestEvidenceSignedByMinorityOfBrokersIsIncomplete(t *testing.T) {
 	if _, v := newStory(t).write(); !v.Sound || v.Verdict.State != verdict.Incomplete || v.Verdict.Reasons[0].Code != fewCheckpoints {
 		t.Errorf("%+v", v.Verdict)
 	}
 }
 
 // alice had db1 and db2. Brokers add an approval for db1 alone by a key of their own, and leave db2's reports out.
-func TestAnApprovalByAStrangerFailsTheFolder(t *testing.T) {
+func TestEvidenceWithApprovalByNonApproverFailsVerification(t *testing.T) {
 	s := newStory(t)
 	s.Keys["nobody"] = brokertest.Key(t)
 	s.chunks = nil
@@ -61,7 +61,7 @@ func TestAnApprovalByAStrangerFailsTheFolder(t *testing.T) {
 }
 
 // Hosts up to 0.3.0 record a sudo run under the grant of its login, if that ends first.
-func TestAFolderHasTheSudoRunThatWasRecordedUnderAnotherGrant(t *testing.T) {
+func TestEvidenceIncludesSudoRunRecordedUnderAnotherGrant(t *testing.T) {
 	s := newStory(t)
 	login := s.grant
 	s.grant = s.open("alice")
@@ -97,7 +97,7 @@ func TestAFolderHasTheSudoRunThatWasRecordedUnderAnotherGrant(t *testing.T) {
 	}
 }
 
-func TestAFolderAcceptsNoForgery(t *testing.T) {
+func TestEvidenceCheckRejectsForgedSignedMessages(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartGrant, func(_ *testing.T, told *brokertest.HostStory) bool {
 		s := &story{Deployment: told.Deployment, Log: told.NewLog(brokertest.Now()), grant: must(broker.Prove(told.Chain, told.Dossier))}
 		s.Add(&event.HostEnrolled{Host: told.Host, Proof: told.Enrolment},
@@ -109,7 +109,7 @@ func TestAFolderAcceptsNoForgery(t *testing.T) {
 	})
 }
 
-func TestAGrantByLabelIsVerifiedOnlyInAFolderThatHasAllItsHosts(t *testing.T) {
+func TestEvidenceOfGrantByLabelVerifiesOnlyWithAllItsHosts(t *testing.T) {
 	s := newStory(t)
 	s.revise(func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/rules/summary"
 )
 
-func TestOpenGrantsOnManyHostsNeedNoLookupForEachHost(t *testing.T) {
+func TestAuditQueryDoesNotLookUpEachHostOfAnActiveGrant(t *testing.T) {
 	h := newSignedHistory(t, 1, 10*fewHosts)
 	h.passDays(1)
 	h.open("alice")

@@ -26,7 +26,7 @@ func reasonsOf(v verdict.Verdict) string {
 	return strings.Join(all, ", ")
 }
 
-func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
+func TestAuditQueryVerdictListsMissingHostReports(t *testing.T) {
 	for name, c := range map[string]struct {
 		happen func(h *signedHistory, q *summary.Question)
 		want   string
@@ -139,7 +139,7 @@ func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestAnAnswerNamesTheBrokersThatDoNotConfirmIt(t *testing.T) {
+func TestAuditQueryListsBrokersThatDoNotConfirmResult(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.end(h.open("alice"))
 	noIndex := func(summary.Lookup, uint64) ([]uint64, error) {
@@ -175,7 +175,7 @@ func TestAnAnswerNamesTheBrokersThatDoNotConfirmIt(t *testing.T) {
 	}
 }
 
-func TestAnAnswerAcceptsNoForgery(t *testing.T) {
+func TestAuditQueryRejectsForgedSignedMessages(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
 		h := &signedHistory{Deployment: told.Deployment, Log: told.NewLog(brokertest.Now()), logKeys: map[string]ssh.Signer{"b1": told.LogKey}}
 		g := must(broker.Prove(told.Chain, told.Dossier))
@@ -188,7 +188,7 @@ func TestAnAnswerAcceptsNoForgery(t *testing.T) {
 	})
 }
 
-func TestAPeriodIsIncompleteWhileAHostIsCutOff(t *testing.T) {
+func TestAuditPeriodIsIncompleteWhileHostIsDisconnected(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	reported := h.Now - 10

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestEventsAreNotLostWhileABrokerHasThem(t *testing.T) {
+func TestArchivingReadsFromBrokerThatStillHasOldestEvents(t *testing.T) {
 	m := newFleet(t, 2, 8)
 	record := func(name string, head statement.LogHead, first uint64) Log {
 		return Log{Name: name, Source: m.read, Signed: logtree.Signed{Checkpoint: logtree.Checkpoint{LogHead: head}},

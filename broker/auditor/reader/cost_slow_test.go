@@ -50,7 +50,7 @@ func (h *signedHistory) addRevisions(n int, edit func(*policy.Document)) {
 	}
 }
 
-func TestGrantsDecodeOnlyTheRevisionsThatTheyNeed(t *testing.T) {
+func TestGrantQueryDecodesOnlyPolicyRevisionsThatItNeeds(t *testing.T) {
 	const revisions = 30
 	h := newSignedHistory(t, 1, 1)
 	h.addRevisions(revisions, brokertest.WithLoadUsers)
@@ -72,7 +72,7 @@ func TestGrantsDecodeOnlyTheRevisionsThatTheyNeed(t *testing.T) {
 }
 
 // Bundles of real policies are too large for the cache of bundles, so this test leaves it off.
-func TestRevisionsAreNotDownloadedForEachPass(t *testing.T) {
+func TestAuditQueryDoesNotDownloadPolicyRevisionsRepeatedly(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	h.addRevisions(2*logtree.Width, func(*policy.Document) {})
 	s, counts := h.countedSelection(t, Selection{Question: summary.Question{Since: h.began}})
@@ -84,7 +84,7 @@ func TestRevisionsAreNotDownloadedForEachPass(t *testing.T) {
 	}
 }
 
-func TestGrantsInAFleetDownloadEachBundleOnce(t *testing.T) {
+func TestQueryOverManyHostsDownloadsEachAuditLogFileOnce(t *testing.T) {
 	h := newSignedHistory(t, 1, 200)
 	h.passDays(3)
 	h.passDays(1, h.hosts[:20]...)
@@ -99,7 +99,7 @@ func TestGrantsInAFleetDownloadEachBundleOnce(t *testing.T) {
 
 func ignoreRow(event.Event, summary.Event) error { return nil }
 
-func TestAReportReadsAgainOnlyAroundItsGrants(t *testing.T) {
+func TestAuditReportRereadsOnlyTheLogFilesNearItsGrants(t *testing.T) {
 	h := newSignedHistory(t, 1, 20)
 	h.passDays(4)
 	since := h.Now
@@ -130,7 +130,7 @@ func TestAReportReadsAgainOnlyAroundItsGrants(t *testing.T) {
 	}
 }
 
-func TestAnAnswerIsTheSameAfterEachVerified(t *testing.T) {
+func TestAuditQueryGivesSameResultWhenItReusesAnEarlierScan(t *testing.T) {
 	s := newScenario(t, 1)
 	a := newAuditor(t, s)
 	compare := func(t *testing.T, since statement.Time, leadIn statement.Seconds) {
@@ -175,7 +175,7 @@ func TestAnAnswerIsTheSameAfterEachVerified(t *testing.T) {
 
 func toJSON(a Answer) string { return string(must(json.Marshal(a, json.Deterministic(true)))) }
 
-func TestAGroupsBatchesStayDecodedWhileItIsVerified(t *testing.T) {
+func TestBatchedHostReportsStayCachedWhileGrantsAreVerified(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	g := h.open("alice", "db1")
 	first := len(h.Events)
@@ -190,7 +190,7 @@ func TestAGroupsBatchesStayDecodedWhileItIsVerified(t *testing.T) {
 	}
 }
 
-func TestSilentHostsAreNotLookedUpOneByOne(t *testing.T) {
+func TestAuditQueryDoesNotLookUpSilentHostsOneByOne(t *testing.T) {
 	h := newSignedHistory(t, 1, 4*fewHosts)
 	for _, host := range h.hosts {
 		h.open("alice", host)

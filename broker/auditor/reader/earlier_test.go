@@ -23,7 +23,7 @@ func loseArchive(s *Selection, size uint64) {
 	}
 }
 
-func TestEachEarlierFindsEachWantedEventOnce(t *testing.T) {
+func TestSearchForEventsBeforeTheAuditedPeriodFindsEachOneOnce(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	var opened []statement.Time
 	for _, user := range []statement.Person{"alice", "erin", "erin", "alice", "alice"} {

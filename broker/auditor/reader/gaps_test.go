@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestARevokedGrantCountsUntilItsHostsReportItsEnd(t *testing.T) {
+func TestRevokedGrantStaysInAuditResultsUntilHostsReportItsEnd(t *testing.T) {
 	for name, c := range map[string]struct {
 		q     summary.Question
 		hosts []statement.HostName // none: by label
@@ -75,7 +75,7 @@ func TestAPeriodThatTheLogCannotCoverIsIncomplete(t *testing.T) {
 	}
 }
 
-func TestAHostsGapCountsForEveryFilterThatReachesTheHost(t *testing.T) {
+func TestMissingHostReportsAffectEveryQueryThatCoversThatHost(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.AdoptPolicy(h.SignPolicy(h.NextPolicy(func(doc *policy.Document) {
 		doc.Breakglass = h.Custodians(hour)
@@ -107,7 +107,7 @@ func TestAHostsGapCountsForEveryFilterThatReachesTheHost(t *testing.T) {
 	}
 }
 
-func TestARestoreIsAGapFromTheLastEventThatItKept(t *testing.T) {
+func TestAuditResultIsIncompleteForTimeBetweenBackupAndRestore(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	backup := h.Events[len(h.Events)-1].Head().At
@@ -131,7 +131,7 @@ func TestARestoreIsAGapFromTheLastEventThatItKept(t *testing.T) {
 	}
 }
 
-func TestCachedRestoresServeEarlierAndLaterPeriods(t *testing.T) {
+func TestGapsLeftByRestoresStayCorrectWhenTheAuditedPeriodChanges(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	restored := h.Now
@@ -151,7 +151,7 @@ func TestCachedRestoresServeEarlierAndLaterPeriods(t *testing.T) {
 }
 
 // A restore logs the revisions that are newer than the backup again, and dates them after their delay.
-func TestEventsThatARestoreAddsDoNotShortenItsGap(t *testing.T) {
+func TestAuditGapIsNotShortenedByEventsThatTheRestoreItselfLogs(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	restore := statement.Restore{Backup: statement.BackupEnd{Events: uint64(len(h.Events))}}
@@ -182,7 +182,7 @@ func TestAFilterByAccountDoesNotHideAnAlteredGrant(t *testing.T) {
 	}
 }
 
-func TestAGapAfterAnUrgentReportBeginsBeforeIt(t *testing.T) {
+func TestGapForMissingReportStartsEarlyEnoughIfReportsArriveOutOfOrder(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	h.passDays(1)
 	q := summary.Question{Since: h.began, Until: h.Now + hour}
@@ -199,7 +199,7 @@ func TestAGapAfterAnUrgentReportBeginsBeforeIt(t *testing.T) {
 	}
 }
 
-func TestARestoreExplainsOnlyTheUsesThatALostGrantAllows(t *testing.T) {
+func TestUseOfUnloggedGrantIsExcusedOnlyIfARestoreCouldHaveLostIt(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	h.passDays(1)
 	backup := h.Now

@@ -29,7 +29,7 @@ func (s *scenario) reviseHosts(tier string, hosts ...statement.HostName) {
 }
 
 // The grant is for tier=db. db1 reports its end, and db2 is cut off.
-func TestAHostCountsIfARevisionOfTheGrantsTimeSelectsIt(t *testing.T) {
+func TestAuditExpectsReportsFromEveryHostThatTheGrantEverCovered(t *testing.T) {
 	selected := func(s *scenario) { s.reviseHosts("db", "db1", "db2") }
 	outsideRole := func(s *scenario) { s.reviseHosts("db", "db1") }
 	otherLabel := func(s *scenario) { s.reviseHosts("web", "db1", "db2") }
@@ -95,7 +95,7 @@ func (a *auditor) wantHostCounted(t *testing.T, g broker.Grant, counts bool) {
 	}
 }
 
-func TestTheIndexNamesARevisionAfterTheLastEventOfAnActiveGrant(t *testing.T) {
+func TestQueryByHostFindsGrantEvenIfALaterRevisionAddedThatHost(t *testing.T) {
 	s := newScriptedScenario(t)
 	s.reviseHosts("db", "db2")
 	g := s.open("alice")
@@ -108,7 +108,7 @@ func TestTheIndexNamesARevisionAfterTheLastEventOfAnActiveGrant(t *testing.T) {
 	}
 }
 
-func TestABrokerCannotExcuseAHostThatWasSelectedBeforeTheApproval(t *testing.T) {
+func TestBrokerCannotConfirmEndOfGrantByOmittingHostAddedBeforeApproval(t *testing.T) {
 	s := newScriptedScenario(t)
 	shown := shownGrant{enrolments: []statement.Proof{s.Enrolment("db2", "db", brokertest.Key(t))}, end: api.EarlyEnd{State: api.EndConfirmed}}
 	s.reviseHosts("web", "db1")
@@ -124,7 +124,7 @@ func TestABrokerCannotExcuseAHostThatWasSelectedBeforeTheApproval(t *testing.T) 
 	}
 }
 
-func TestAReportCountsIfItsHostHadTheGrantsLabelUnderAnEarlierRevision(t *testing.T) {
+func TestHostsReportStaysValidAfterHostLosesTheLabelOfTheGrant(t *testing.T) {
 	s := newScriptedScenario(t)
 	s.hostKeys["db2"] = brokertest.Key(t)
 	s.Add(&event.HostEnrolled{Host: "db2", Proof: s.Enrolment("db2", "web", s.hostKeys["db2"])})

@@ -13,7 +13,7 @@ import (
 )
 
 // The index only shortens the reading: every answer is the one that the whole record gives.
-func TestTheIndexChangesNoAnswer(t *testing.T) {
+func TestAuditQueryResultsAreSameWithAndWithoutIndex(t *testing.T) {
 	d, log := writeStory(t)
 	checkIndexChangesNoAnswer(t, newMemoryLog(t, d, log))
 	checkIndexChangesNoAnswer(t, newMemoryLog(t, d, log.InBatches()))

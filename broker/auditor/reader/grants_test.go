@@ -128,7 +128,7 @@ func writeStory(t *testing.T) (*brokertest.Deployment, *brokertest.Log) {
 	return d, s.Log
 }
 
-func TestWhoHadAccessOnTuesday(t *testing.T) {
+func TestAuditQueryListsWhoHadAccessDuringPeriod(t *testing.T) {
 	r := newStory(t)
 	const revoked = "revoked by dave at 2026-06-22T23:00:00Z: stolen"
 	for host, want := range map[statement.HostName][]string{
@@ -159,7 +159,7 @@ func TestWhoHadAccessOnTuesday(t *testing.T) {
 	}
 }
 
-func TestRowsNameThePersonAndWhenItHappened(t *testing.T) {
+func TestExportedAuditRowsShowWhoActedAndWhen(t *testing.T) {
 	r := newStory(t)
 	q := summary.Question{Host: "db1", Since: day(tuesday), Until: day(tuesday + 1)}
 	var got []string
@@ -184,7 +184,7 @@ func TestRowsNameThePersonAndWhenItHappened(t *testing.T) {
 	}
 }
 
-func TestAnIndexCanLeaveOutButNotAdd(t *testing.T) {
+func TestMaliciousIndexCanOmitEventsButNotAddThem(t *testing.T) {
 	r := newStory(t)
 	q := summary.Question{Person: "c1"}
 	want := len(listed(t, r.selection(q)))
@@ -262,7 +262,7 @@ func TestSessionsWithoutAWholeRecordingAreCounted(t *testing.T) {
 	}
 }
 
-func TestAHostThatWasEnrolledAfterThePeriodIsKnown(t *testing.T) {
+func TestQueryAboutHostEnrolledAfterThePeriodIsEmptyRatherThanAnError(t *testing.T) {
 	s := newStory(t).selection(summary.Question{Host: "db3", Until: day(tuesday)})
 	s.index = nil
 	var exported strings.Builder

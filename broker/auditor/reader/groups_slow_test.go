@@ -11,7 +11,7 @@ import (
 )
 
 // The brokers hide each report of a history in turn.
-func TestVerdictsDoNotDependOnTheGroups(t *testing.T) {
+func TestGrantVerdictIsSameWhetherVerifiedAloneOrInBatch(t *testing.T) {
 	s := newScenario(t, 1)
 	a := auditorOf(t, s)
 	incomplete := 0

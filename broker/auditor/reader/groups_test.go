@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestGrantsWithManyRunsAreVerifiedInGroups(t *testing.T) {
+func TestGrantsWithManySudoRunsAreSplitIntoVerificationBatches(t *testing.T) {
 	grant := &summary.Access{Kind: summary.ByGrant, SudoRuns: groupReports / 5}
 	var sizes []int
 	for _, group := range groupsOf([]*summary.Access{grant, {Kind: summary.ByGap}, grant, grant}, groupReports) {
@@ -20,7 +20,7 @@ func TestGrantsWithManyRunsAreVerifiedInGroups(t *testing.T) {
 	}
 }
 
-func TestSudoRunsAreCountedWithoutTheirCommands(t *testing.T) {
+func TestQueryThatOmitsCommandTextsStillCountsSudoRuns(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	h.work("db1", h.open("alice", "db1"))
 	g := must(h.answer(t, Selection{NoCommands: true}, h.serveAll(t, h.Events))).Grants[0]
@@ -29,7 +29,7 @@ func TestSudoRunsAreCountedWithoutTheirCommands(t *testing.T) {
 	}
 }
 
-func TestAGrantIsFollowedIntoAnExtensionInAnotherGroup(t *testing.T) {
+func TestReportLostDuringExtensionMakesOriginalGrantIncompleteAcrossBatches(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	first := h.open("alice", "db1")
 	h.work("db1", first)

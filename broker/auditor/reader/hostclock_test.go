@@ -32,7 +32,7 @@ func (h *signedHistory) wantAnswer(t *testing.T, q summary.Question, rows int, r
 	}
 }
 
-func TestAMisdatedSessionIsListedWhenItWasLogged(t *testing.T) {
+func TestSessionDatedByWrongClockIsListedAtTheTimeItWasLogged(t *testing.T) {
 	for name, c := range map[string]struct {
 		wrongBy statement.Time
 		skew    statement.Seconds // that the host has reported
@@ -75,7 +75,7 @@ func TestAMisdatedSessionIsListedWhenItWasLogged(t *testing.T) {
 	}
 }
 
-func TestAReportFromTheFutureDoesNotCloseAPeriod(t *testing.T) {
+func TestFutureDatedHostReportDoesNotMakeAuditPeriodComplete(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	h.passDays(1)
 	q := summary.Question{Since: h.Now + 60, Until: h.Now + 600}
@@ -86,7 +86,7 @@ func TestAReportFromTheFutureDoesNotCloseAPeriod(t *testing.T) {
 	h.wantAnswer(t, q, 0, "reports-missing db1")
 }
 
-func TestARestoresGapLastsUntilAHostHasHeardOfIt(t *testing.T) {
+func TestAuditGapFromRestoreLastsUntilHostLearnsOfRestore(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	backup := len(h.Events)
@@ -110,7 +110,7 @@ func TestARestoresGapLastsUntilAHostHasHeardOfIt(t *testing.T) {
 	h.wantAnswer(t, summary.Question{Since: heard + 1}, 0, "")
 }
 
-func TestAnAnswerSaysWhenAHostDidNotEnforce(t *testing.T) {
+func TestAuditQueryReportsWhenHostWasNotEnforcing(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	enrolled := h.began - hour
 	reportMode := func(mode statement.Mode) statement.Time {

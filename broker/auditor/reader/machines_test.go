@@ -65,7 +65,7 @@ func releasedReadinessReport() statement.Report {
 	return r
 }
 
-func TestAPoolHostLeavesAPeriodCompleteOnlyByPoweringOff(t *testing.T) {
+func TestHostThatLeavesItsPoolCausesAuditGapUnlessItReportedPowerOff(t *testing.T) {
 	const silent = "host-silent app-1"
 	for name, c := range map[string]struct {
 		happen func(h poolHistory, q *summary.Question)
@@ -125,7 +125,7 @@ func TestAPoolHostLeavesAPeriodCompleteOnlyByPoweringOff(t *testing.T) {
 	}
 }
 
-func TestOnlySignedNumbersShowThatNoReportIsMissing(t *testing.T) {
+func TestSignedSequenceNumbersRevealHostReportsThatBrokersHide(t *testing.T) {
 	standing := statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"}
 	hide := func(h *signedHistory) {
 		h.sequence["db1"]++
@@ -175,7 +175,7 @@ func TestAPeriodIsIncompleteIfNoBrokerSaysWhichHostsAreConnected(t *testing.T) {
 	}
 }
 
-func TestAnIdleHostClosesAPeriodWithItsTally(t *testing.T) {
+func TestAuditPeriodIsCompleteIfIdleHostSignsHowManyReportsItSent(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	h.report("db1", 0, readinessReport(""))

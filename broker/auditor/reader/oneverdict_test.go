@@ -37,7 +37,7 @@ func repeatOne[E event.Event](l *lie) {
 	l.insert(at+1, cloneEvent(l.events[at]))
 }
 
-func TestEveryReaderFailsAnEventThatContradictsItsSignedMessage(t *testing.T) {
+func TestEveryAuditViewRejectsEventThatContradictsItsSignedMessage(t *testing.T) {
 	a := newAuditor(t, newScenario(t, 1))
 	for name, change := range map[string]func(*lie){
 		"a request names another user":     changeOne(func(e *event.RequestFiled) { e.Person = "carol" }),
@@ -113,7 +113,7 @@ func (x extendedGrant) audit(t *testing.T) *auditor {
 	return auditorOf(t, x.scenario)
 }
 
-func TestASignedEndExplainsOnlyTheEndsOfItsExtensions(t *testing.T) {
+func TestSignatureThatEndsAGrantIsValidOnlyForItAndItsExtensions(t *testing.T) {
 	x := newExtendedGrant(t)
 	x.logEnd("dave", statement.Revoke, x.first, x.second, x.sibling, x.third)
 	a := x.audit(t)
@@ -127,7 +127,7 @@ func TestASignedEndExplainsOnlyTheEndsOfItsExtensions(t *testing.T) {
 	x.audit(t).wantVerdict(t, string(x.sibling.ID), verdict.Failed)
 }
 
-func TestAnEventInAUsersNameNeedsTheRightMessage(t *testing.T) {
+func TestEventAttributedToUserNeedsMatchingSignedMessage(t *testing.T) {
 	block := func(signer, named statement.Person, isLifted bool) func(extendedGrant) {
 		return func(x extendedGrant) {
 			body := statement.Block{Head: x.head(statement.KindBlock, signer), Of: "alice", Why: "stolen", Lift: isLifted,
@@ -186,7 +186,7 @@ func TestAnEventInAUsersNameNeedsTheRightMessage(t *testing.T) {
 	}
 }
 
-func TestAReportChecksWhoStoppedARequest(t *testing.T) {
+func TestAuditReportVerifiesWhoDeniedOrWithdrewRequest(t *testing.T) {
 	deny := func(signer, named statement.Person) func(*scenario, statement.Hash) {
 		return func(s *scenario, request statement.Hash) {
 			id := broker.StemOf(request).Request()

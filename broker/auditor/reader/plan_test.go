@@ -22,7 +22,7 @@ func (h *signedHistory) restoreAfterAWrongClock(epoch uint64, events int) {
 	h.Add(&event.EpochBegun{Epoch: epoch, Rules: 8, Person: "dave", Proof: h.Sign(body, "dave")})
 }
 
-func TestAPeriodIsFoundBehindEventsThatAWrongClockDated(t *testing.T) {
+func TestSearchByTimeFindsPeriodDespiteMisdatedEvents(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	want := map[statement.Time]uint64{}
 	for epoch, misdated := range []int{40, 3, 20, 0} {

@@ -11,7 +11,7 @@ type countedSteps int
 func (c *countedSteps) Add(steps int) { *c += countedSteps(steps) }
 func (*countedSteps) Done()           {}
 
-func TestProgressCountsTheEventsOfBundles(t *testing.T) {
+func TestProgressCountsTheEventsInEachDownloadedLogFile(t *testing.T) {
 	var steps countedSteps
 	source := withProgress(func(string) ([]byte, error) { return nil, nil }, &steps)
 	for _, name := range []string{"checkpoint", "tile/0/000", "tile/entries/000"} {
@@ -22,7 +22,7 @@ func TestProgressCountsTheEventsOfBundles(t *testing.T) {
 	}
 }
 
-func TestAnAnswerAdvancesItsProgress(t *testing.T) {
+func TestAuditQueryReportsProgress(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	s := h.selection(t, Selection{}, h.serveAll(t, h.Events))
 	var steps countedSteps

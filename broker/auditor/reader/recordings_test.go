@@ -60,7 +60,7 @@ func (h *signedHistory) eachRecording(t *testing.T, q summary.Question, take fun
 	}
 }
 
-func TestASudoRunUnderItsLoginsGrantIsShownOnce(t *testing.T) {
+func TestSudoRecordingIsListedOnceEvenIfItInvolvesTwoGrants(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	h.keepRecordings(30)
 	login, sudo := h.recordSudo()
@@ -73,7 +73,7 @@ func TestASudoRunUnderItsLoginsGrantIsShownOnce(t *testing.T) {
 	}
 }
 
-func TestTheLogSaysFromWhenAShorterRetentionApplies(t *testing.T) {
+func TestShorterRetentionAppliesSevenDaysAfterItIsLogged(t *testing.T) {
 	for days, want := range map[int]accesscheck.Kind{6: accesscheck.Missing, 7: accesscheck.Expired} {
 		h := newSignedHistory(t, 1, 1)
 		h.keepRecordings(30)

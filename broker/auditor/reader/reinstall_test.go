@@ -32,7 +32,7 @@ func (h *signedHistory) reinstallHost(host statement.HostName) {
 	h.report(host, 0, readinessReport(""))
 }
 
-func TestAMachineOwesNoReportOfAGrantThatBeganAfterItsRemoval(t *testing.T) {
+func TestRemovedHostNeedNotReportGrantsThatStartAfterRemoval(t *testing.T) {
 	for name, c := range map[string]struct {
 		happen func(h *signedHistory)
 		want   string
@@ -71,7 +71,7 @@ func TestAMachineOwesNoReportOfAGrantThatBeganAfterItsRemoval(t *testing.T) {
 	}
 }
 
-func TestARemovedMachineLeavesAGapOnlyUntilItsRemoval(t *testing.T) {
+func TestRemovedHostLeavesAuditGapOnlyUntilItsRemoval(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	h.passDays(1)
 	lastReport := h.Now
@@ -88,7 +88,7 @@ func TestARemovedMachineLeavesAGapOnlyUntilItsRemoval(t *testing.T) {
 }
 
 // A new machine numbers its sessions from 1 again.
-func TestSessionsOfTwoMachinesMayHaveOneID(t *testing.T) {
+func TestReinstalledHostMayReuseSessionIDs(t *testing.T) {
 	for _, pause := range []statement.Time{0, 100, 150, hour} {
 		h := newSignedHistory(t, 1, 1)
 		logIn := func() {
@@ -111,7 +111,7 @@ func TestSessionsOfTwoMachinesMayHaveOneID(t *testing.T) {
 	}
 }
 
-func TestGrantByLabelIsListedForAHostRemovedInTheSameSecond(t *testing.T) {
+func TestGrantIsListedForHostRemovedLaterInTheSameSecond(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	before := h.open("alice")

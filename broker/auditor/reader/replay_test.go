@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/rules/summary"
 )
 
-func TestShowKeepsOnlyTheEventsOfItsRequest(t *testing.T) {
+func TestShowingARequestKeepsOnlyTheEventsAboutThatRequest(t *testing.T) {
 	d := brokertest.New(t, nil)
 	story := d.NewLog(day(0))
 	story.Open(story.AddRequest("erin", "db-admin", "db1", "", "other work"), "bob")
@@ -28,7 +28,7 @@ func TestShowKeepsOnlyTheEventsOfItsRequest(t *testing.T) {
 	}
 }
 
-func TestABrokerThatStopsAnsweringHasNotFailedVerification(t *testing.T) {
+func TestLostConnectionDuringReplayIsNotVerificationFailure(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	r := h.serve(t, "b1", h.Events)
 	source := r.Source
@@ -43,7 +43,7 @@ func TestABrokerThatStopsAnsweringHasNotFailedVerification(t *testing.T) {
 	}
 }
 
-func TestVerifyFailsABrokerThatReportsItsLogDamaged(t *testing.T) {
+func TestVerificationFailsIfBrokerSaysItsAuditLogIsDamaged(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	logs := []Log{h.serve(t, "b1", h.Events)}
 	logs[0].Source = func(string) ([]byte, error) { // as released brokers answer

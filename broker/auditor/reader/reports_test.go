@@ -63,7 +63,7 @@ func (s *shownGrant) readBy(t *testing.T, d *brokertest.Deployment, dossier brok
 	return s.reportsFor(c).Of(must(c.VerifyDossier(dossier)))
 }
 
-func TestTheActivityOfOneGrantAcceptsNoForgery(t *testing.T) {
+func TestForgedHostReportsAreRejectedWhenReadingAGrantsActivity(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
 		shown := shownGrant{enrolments: []statement.Proof{told.Enrolment}, reports: []statement.Proof{told.Report, told.Report}}
 		got := shown.readBy(t, told.Deployment, told.Dossier).ReadActivity(t.Context())
@@ -74,7 +74,7 @@ func TestTheActivityOfOneGrantAcceptsNoForgery(t *testing.T) {
 	})
 }
 
-func TestAnEndIsConfirmedByNoForgery(t *testing.T) {
+func TestForgedHostReportCannotConfirmEndOfGrant(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
 		shown := shownGrant{enrolments: []statement.Proof{told.Enrolment}, reports: []statement.Proof{told.End},
 			end: api.EarlyEnd{State: api.EndConfirmed, Hosts: 1, Confirmed: 1}}
@@ -86,7 +86,7 @@ func TestAnEndIsConfirmedByNoForgery(t *testing.T) {
 	})
 }
 
-func TestWhichHostsMustConfirmAnEnd(t *testing.T) {
+func TestGrantEndNeedsConfirmationFromEveryHostThatGrantCovered(t *testing.T) {
 	h := newSignedHistory(t, 1, 0)
 	enrolments := map[statement.HostName]statement.Proof{}
 	for _, name := range []statement.HostName{"db1", "db2"} {
@@ -137,7 +137,7 @@ func TestWhichHostsMustConfirmAnEnd(t *testing.T) {
 	}
 }
 
-func TestAHostThatReturnsToItsPoolDuringAWaitCanConfirm(t *testing.T) {
+func TestHostThatRejoinsItsPoolCanStillConfirmEndOfGrant(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartToken-1, func(t *testing.T, told *brokertest.HostStory) bool {
 		shown := shownGrant{end: api.EarlyEnd{State: api.EndUnconfirmed}}
 		reports := shown.readBy(t, told.Deployment, told.Dossier)
@@ -147,7 +147,7 @@ func TestAHostThatReturnsToItsPoolDuringAWaitCanConfirm(t *testing.T) {
 	})
 }
 
-func TestTheReportsOfAGrantNeedOnlyItsOwnHosts(t *testing.T) {
+func TestReadingAGrantsReportsLoadsOnlyTheHostsOfThatGrant(t *testing.T) {
 	d := brokertest.New(t, nil)
 	shown := shownGrant{enrolments: []statement.Proof{d.Enrolment("db1", "db", brokertest.Key(t)), d.Enrolment("db2", "db", brokertest.Key(t))}}
 	reports := shown.readBy(t, d, d.Dossier("alice", "db-admin", "db1", hour, brokertest.Key(t), "bob"))

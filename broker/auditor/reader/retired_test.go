@@ -25,7 +25,7 @@ func (h *signedHistory) retire(tally *statement.Proof) {
 	h.Add(&event.HostRemoved{Host: "db2", Person: "dave", Checks: broker.ProposerChecks{Tally: tally}, Proof: h.Sign(removal, "dave")})
 }
 
-func TestARemovedHostClosesAPeriodWithItsLastTally(t *testing.T) {
+func TestAuditPeriodIsCompleteIfRemovedHostSignedHowManyReportsItSent(t *testing.T) {
 	for name, c := range map[string]struct {
 		signer     statement.HostName
 		age        statement.Seconds
@@ -82,7 +82,7 @@ func TestTheLastReportOfARemovedHostIsFoundAmongArchivedEvents(t *testing.T) {
 }
 
 // A reason about the whole log would also count against users who never had access to the removed host.
-func TestWithoutTheArchiveARemovedHostCastsNoDoubtOnTheWholeLog(t *testing.T) {
+func TestUnavailableArchiveForRemovedHostDoesNotMakeWholeLogIncomplete(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	for range 3 * logtree.Width {
@@ -121,7 +121,7 @@ func TestWithoutTheArchiveARemovedHostCastsNoDoubtOnTheWholeLog(t *testing.T) {
 	}
 }
 
-func TestARemovedHostIsReadPastAReportThatAWrongClockDated(t *testing.T) {
+func TestLastReportOfRemovedHostIsFoundEvenIfAnotherHasWrongDate(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.passDays(1)
 	h.report("db2", 0, readinessReport(""))
@@ -157,7 +157,7 @@ func (s *scenario) replaceOperator(hasPins bool) statement.Proof {
 	}), "dave")
 }
 
-func TestThePastOfARetiredHostStaysVerifiedAfterItsOperatorLeaves(t *testing.T) {
+func TestHistoryOfRemovedHostStaysVerifiedAfterItsOperatorLeaves(t *testing.T) {
 	for _, hasPins := range []bool{true, false} {
 		s := newScenario(t, 1)
 		s.accept(s.Sign(statement.Removal{Head: s.head(statement.KindRemoval, "dave"), Name: "db2",
@@ -180,7 +180,7 @@ func TestThePastOfARetiredHostStaysVerifiedAfterItsOperatorLeaves(t *testing.T) 
 	}
 }
 
-func TestThreatAFormerOperatorsHostIsNotDatedBeforeTheirDeparture(t *testing.T) {
+func TestThreat_FormerOperatorCannotBackdateHostEnrolment(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	late := h.Enrolment("db9", "db", brokertest.Key(t))
 	adopt := func() *event.PolicyAdopted {
@@ -207,7 +207,7 @@ func TestThreatAFormerOperatorsHostIsNotDatedBeforeTheirDeparture(t *testing.T) 
 	}
 }
 
-func TestASessionWithoutAnEndCountsOnlyUntilItsHostIsRemoved(t *testing.T) {
+func TestUnfinishedSessionIsListedOnlyUntilItsHostIsRemoved(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.report("db2", 0, statement.Report{What: statement.HostEntered, Session: "e-1", Service: "login", Account: "root",
 		Items: []string{statement.ItemTTY + "tty1"}})

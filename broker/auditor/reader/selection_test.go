@@ -96,7 +96,7 @@ func newFleet(t testing.TB, days, hosts int) *memoryLog {
 	return newMemoryLog(t, d, log)
 }
 
-func TestAQuestionReadsOnlyItsBundlesAndChecksThem(t *testing.T) {
+func TestAuditQueryReadsOnlyNeededBundlesAndVerifiesThem(t *testing.T) {
 	const days, hosts = 30, 15
 	r := newFleet(t, days, hosts)
 	all := int(r.head.Size / 256)

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAnOpenGrantIsVerifiedOnlyAsFarAsItsHostProves(t *testing.T) {
+func TestActiveGrantIsVerifiedOnlyUpToWhenHostLastSignedItsReportCount(t *testing.T) {
 	for name, c := range map[string]struct {
 		signer     statement.HostName // none: no tally
 		age        statement.Time
@@ -67,7 +67,7 @@ func TestAnOpenGrantIsVerifiedOnlyAsFarAsItsHostProves(t *testing.T) {
 	}
 }
 
-func TestNumbersSkippedAfterAPowerCutAreNotCountedAsReports(t *testing.T) {
+func TestNumberOfMissingReportsIsShownAsUnknownAfterPowerLoss(t *testing.T) {
 	for skipped, want := range map[uint64]string{2: "lacks 2 of the reports", statement.UnknownReports: "an unknown number"} {
 		for _, hasGrant := range []bool{false, true} {
 			h := newSignedHistory(t, 1, 1)
@@ -84,7 +84,7 @@ func TestNumbersSkippedAfterAPowerCutAreNotCountedAsReports(t *testing.T) {
 	}
 }
 
-func TestGrantsByLabelOnAnIdleFleetAreVerifiedSoFar(t *testing.T) {
+func TestActiveGrantsOnIdleHostsAreShownAsVerifiedSoFar(t *testing.T) {
 	h := newSignedHistory(t, 1, 3*fewHosts)
 	h.passDays(1)
 	h.Now += 20 * hour

@@ -120,7 +120,7 @@ func forEachLie(t *testing.T, oneIn int, check func(x *trial, l *lie, did string
 	}
 }
 
-func TestAnAnswerIsTrueOrNotVerifiedIfOneBrokerLies(t *testing.T) {
+func TestAuditResultIsCorrectOrUnverifiedIfOneBrokerLies(t *testing.T) {
 	forEachLie(t, 4, func(x *trial, l *lie, did string) {
 		liar := x.random.IntN(len(brokerNames))
 		x.serveFrom(x.newLie(), 0, 1, 2)

@@ -178,7 +178,7 @@ func (m mistake) String() string {
 		m.asked.NoIndex, m.aspect, m.id, m.host, m.isInvented, m.isWhole, m.text)
 }
 
-func TestHonestBrokersGiveAVerifiedAnswerThatIsTrue(t *testing.T) {
+func TestHonestBrokersGiveCorrectVerifiedAuditResult(t *testing.T) {
 	x := newTrial(t, 0)
 	answer := must(x.honest.answer(Selection{Question: x.wholePeriod()}))
 	if len(answer.Grants) != len(x.accesses) {

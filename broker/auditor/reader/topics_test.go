@@ -11,13 +11,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTopicsOfTheArchiveLocation(t *testing.T) {
+func TestLookupOfArchiveLocationSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	topictest.Compare(brokertest.New(t, nil), func(c policy.Chain) any {
 		return Config{Chain: func() policy.Chain { return c }}.ArchiveLocation()
 	}, func(doc *policy.Document) { doc.Archive = &policy.Archive{At: "/archive", Keep: 30 * statement.Day} })
 }
 
-func TestTopicsOfASelection(t *testing.T) {
+func TestCheckOfNamesInAuditQuerySkipsOnlyIrrelevantRevisions(t *testing.T) {
 	d := brokertest.New(t, nil)
 	addIssuer := brokertest.NewProvider(t, "corp").AddTo
 	addCustodians := topictest.Custodians("c1", "c2", "c3")
@@ -38,7 +38,7 @@ func TestTopicsOfASelection(t *testing.T) {
 		func(doc *policy.Document) { delete(doc.Roles, "root") })
 }
 
-func TestTopicsOfMayBeRecorded(t *testing.T) {
+func TestCheckWhetherAccessMayBeRecordedSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	topictest.Compare(brokertest.New(t, nil), func(c policy.Chain) any {
 		return mayBeRecorded(c, &summary.Access{Kind: summary.ByBreakglass})
 	}, brokertest.WithRecordings)

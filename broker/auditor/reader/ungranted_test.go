@@ -57,7 +57,7 @@ func (x requestStory) rows(t *testing.T, s Selection) (states []string, _ Answer
 	return states, answer
 }
 
-func TestEachRequestHasARowThatTheFiltersFind(t *testing.T) {
+func TestAuditQueryListsAndFiltersUngrantedRequests(t *testing.T) {
 	x := newRequestStory(t)
 	for want, q := range map[string]summary.Question{
 		"[expired denied withdrawn pending]": {Since: x.since, Role: "db-admin"},
@@ -175,7 +175,7 @@ func TestOneBrokerCannotHideADeniedRequest(t *testing.T) {
 	}
 }
 
-func TestARequestThatMayHaveBeenGrantedIsNotVerified(t *testing.T) {
+func TestRequestsOutcomeIsUnverifiedIfItsGrantMayBeMissingFromTheLog(t *testing.T) {
 	for code, change := range map[verdict.Code]func(s *scenario, g broker.Grant){
 		GrantMissing: func(s *scenario, g broker.Grant) {
 			s.signedHistory.report("db1", 0, statement.Report{What: statement.SessionOpened, Grant: string(g.ID), Session: "s-1",
@@ -226,7 +226,7 @@ func TestAForgedSSOTokenProvesNoMFA(t *testing.T) {
 }
 
 // A restore first logs newer policy revisions again, and one of those can end a request before the restore's own event.
-func TestARequestThatARestoresPolicyRevisionEndedIsNotVerified(t *testing.T) {
+func TestRequestsOutcomeIsUnverifiedIfItEndedDuringARestore(t *testing.T) {
 	for _, isPendingInBackup := range []bool{true, false} {
 		s := newScriptedScenario(t)
 		id := s.open("alice", "db1").Stem.Request()

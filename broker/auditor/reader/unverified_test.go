@@ -13,7 +13,7 @@ import (
 )
 
 // The broker claims that the grant had no hosts, that its window is over, and that its end is confirmed.
-func TestTheEndOfAnUnverifiedGrantIsConfirmedByNoForgery(t *testing.T) {
+func TestBrokerCannotFakeTheEndOfAGrantThatFailsVerification(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
 		view := api.GrantView{Dossier: told.Dossier, Until: 1}
 		if _, is := AsUnverified(view, errors.New("a wrong signature")); is {

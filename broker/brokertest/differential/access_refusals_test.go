@@ -14,12 +14,14 @@ import (
 	"pim-ssh/broker/brokertest/seeded"
 )
 
-// accessPackages are the packages, below broker, whose refusals TestAccess must reach.
+// accessPackages are the packages, below broker, whose refusals TestAccessDecisionsMatchReferenceModelForEveryOutcome
+// must reach.
 var accessPackages = []string{".", "statement", "policy", "mfa", "idtoken", "idtoken/claims", "poolenrol", "hostverify"}
 
-// accessUnreachable lists the refusal codes that TestAccess cannot reach, each with the reason.
+// accessUnreachable lists the refusal codes that TestAccessDecisionsMatchReferenceModelForEveryOutcome cannot reach,
+// each with the reason.
 var accessUnreachable = map[string]string{
-	"blocker-protected":       "its policies have no blocker; TestHostsTakeFromABlockerWhatTheModelAllows requires this refusal",
+	"blocker-protected":       "its policies have no blocker; TestHostsAcceptTheSameKeyBlocksAsTheReferenceModel requires this refusal",
 	"factor-unknown":          "a policy with an unknown MFA method is refused",
 	"sign-in-claim-unfit":     "only policies before policy.SSOVersion refuse a name or an account",
 	"sign-in-groups-left-out": "only policies before policy.SSOVersion refuse a token without its groups",

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/brokertest/model"
 )
 
-func TestAccess(t *testing.T) {
+func TestAccessDecisionsMatchReferenceModelForEveryOutcome(t *testing.T) {
 	outcomes := compareAccessCases(t, 7000)
 	for _, way := range model.AllWays {
 		outcomes.Require(t, 2, "granted: "+string(way))

@@ -26,8 +26,9 @@ const accessCasesPerPolicy = 60
 var accessWays = append([]model.Way{model.WayFallback, model.WayExtension, model.WayAdminRole,
 	model.WayEmergency, model.WayCommandsOnly}, model.AllWays...)
 
-// TestSomeAccess is the start of TestAccess, which runs enough cases to reach every outcome.
-func TestSomeAccess(t *testing.T) { compareAccessCases(t, 1200) }
+// TestAccessDecisionsMatchReferenceModelOnSmallSample is the start of
+// TestAccessDecisionsMatchReferenceModelForEveryOutcome, which runs enough cases to reach every outcome.
+func TestAccessDecisionsMatchReferenceModelOnSmallSample(t *testing.T) { compareAccessCases(t, 1200) }
 
 // compareAccessCases compares what the product and the model allow. Each case has one request with its approvals. Some
 // also have a host's token, or a message of an operator or a steward.

@@ -53,7 +53,7 @@ func blockerHistory(r *rand.Rand) *generate.Deployment {
 	return d
 }
 
-func TestHostsTakeFromABlockerWhatTheModelAllows(t *testing.T) {
+func TestHostsAcceptTheSameKeyBlocksAsTheReferenceModel(t *testing.T) {
 	history := seeded.Shared(50, blockerHistory)
 	outcomes := seeded.Run(t, 400, func(c *seeded.Case) error {
 		a := &accessCase{Case: c, d: history(c).Fork(c.Rand)}

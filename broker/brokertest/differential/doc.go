@@ -3,7 +3,7 @@
 // compare what `pim-ssh policy check` reports with a search for attacks, and the topic tests check code that skips
 // irrelevant policy revisions.
 //
-// TestAccess, which needs the build tag slow, also fails if the generated cases miss one of the ways to get access
-// (model.AllWays), or a refusal that they are expected to reach. Run the tests with -v for the rates, and with -seeds
-// for more cases. Read access_test.go first.
+// TestAccessDecisionsMatchReferenceModelForEveryOutcome, which needs the build tag slow, also fails if the generated
+// cases miss one of the ways to get access (model.AllWays), or a refusal that they are expected to reach. Run the tests
+// with -v for the rates, and with -seeds for more cases. Read access_test.go first.
 package differential

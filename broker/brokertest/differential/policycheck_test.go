@@ -22,7 +22,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestPolicyCheckSaysWhatASearchAchieves(t *testing.T) {
+func TestPolicyCheckReportsSameRisksAsASearchForAttacksFinds(t *testing.T) {
 	dir := t.TempDir()
 	outcomes := seeded.Run(t, 24, func(c *seeded.Case) error {
 		d := generate.New(c.Rand, func(doc *policy.Document) { exposedPolicy(c.Rand, doc) })

@@ -22,7 +22,7 @@ var delayedDeployment = seeded.Shared(25, func(r *rand.Rand) *generate.Deploymen
 
 // Each case makes one small change under stewards.delay, and then undoes it. So every removal is also tried as an
 // addition. The seeds take the listed changes in turn, and the seeds in between change a random part of the JSON.
-func TestRevisionsWaitWhenTheModelSaysSo(t *testing.T) {
+func TestRevisionDelayMatchesReferenceModel(t *testing.T) {
 	names := slices.Sorted(maps.Keys(smallChanges))
 	outcomes := seeded.Run(t, uint64(2*len(names)), func(c *seeded.Case) error {
 		h := &history{Case: c, d: delayedDeployment(c).Fork(c.Rand)}
@@ -137,7 +137,7 @@ var smallChanges = map[string]func(*policy.Document){
 }
 
 // A directory user could take the account of a user who is removed, if some role opens directory users' own accounts.
-func TestRemovingAUserWaitsWhenTheModelSaysSo(t *testing.T) {
+func TestRevisionThatRemovesAUserIsDelayedAsInReferenceModel(t *testing.T) {
 	outcomes := seeded.Run(t, 12, func(c *seeded.Case) error {
 		h := &history{Case: c, d: delayedDeployment(c).Fork(c.Rand)}
 		doc := h.d.Draft()

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestRevisionHistoriesAgreeWithTheModel(t *testing.T) {
+func TestRandomRevisionsAreAcceptedOrRefusedAsInReferenceModel(t *testing.T) {
 	outcomes := seeded.Run(t, 100, func(c *seeded.Case) error {
 		h := &history{Case: c, isRich: generate.Chance(c.Rand, 10), by: []model.Authority{model.ByStewards}}
 		shrink := plainPolicy
@@ -47,7 +47,7 @@ func TestRevisionHistoriesAgreeWithTheModel(t *testing.T) {
 
 // Random histories seldom combine a change of the stewards' MFA with a signature that is just too weak, so this test
 // tries every level before and after the change, with every weakening of one signature.
-func TestRevisionsThatChangeTheStewardsMFA(t *testing.T) {
+func TestRevisionsThatChangeStewardsMFAAreAcceptedOrRefusedAsInReferenceModel(t *testing.T) {
 	levels := uint64(len(stewardsMFA))
 	flaws := uint64(len(weakerMFA))
 	outcomes := seeded.Run(t, 2*levels*levels*flaws, func(c *seeded.Case) error {

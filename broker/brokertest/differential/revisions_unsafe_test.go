@@ -19,7 +19,7 @@ import (
 
 // Each case has one flaw that could give access, in a revision that everybody needed has signed. The model knows some
 // of these rules; the product must enforce all of them.
-func TestRevisionsWithAnUnsafeDocumentAreRefused(t *testing.T) {
+func TestUnsafeRevisionIsRefusedEvenIfEveryoneRequiredHasSignedIt(t *testing.T) {
 	names := slices.Concat(slices.Sorted(maps.Keys(unsafeChanges)), slices.Sorted(maps.Keys(unsafeEncodings)))
 	outcomes := seeded.Run(t, uint64(len(names)), func(c *seeded.Case) error {
 		d := delayedDeployment(c).Fork(c.Rand)

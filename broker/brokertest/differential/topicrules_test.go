@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestTopicsOfProve(t *testing.T) {
+func TestGrantVerificationSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	// alice is eligible for ten minutes by name, and without an end as an engineer.
 	d := brokertest.New(t, topictest.Role(func(r *policy.Role) {
 		r.Dated = []policy.Eligibility{{Who: "alice", Until: brokertest.Now().Add(600)}}
@@ -35,7 +35,7 @@ func TestTopicsOfProve(t *testing.T) {
 	}))
 }
 
-func TestTopicsOfAnSSOSession(t *testing.T) {
+func TestVerificationOfSSOSessionSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	provider := brokertest.NewProvider(t, "corp")
 	d := brokertest.New(t, provider.AddTo)
 	zoe := d.Join(provider, "zoe")
@@ -50,7 +50,7 @@ func TestTopicsOfAnSSOSession(t *testing.T) {
 	})
 }
 
-func TestTopicsOfABlock(t *testing.T) {
+func TestHostVerifyingAKeyBlockSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		brokertest.WithBlocker(doc)
 		topictest.Custodians("bob", "c2", "c3")(doc)
@@ -75,7 +75,7 @@ func TestTopicsOfABlock(t *testing.T) {
 	topictest.Compare(d, blockBy("mallory", "bob"), topictest.Custodians("c1", "c2", "c3"), newKeyFor("bob"))
 }
 
-func TestTopicsOfLastSelecting(t *testing.T) {
+func TestSearchForWhenGrantLastCoveredHostSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	d := brokertest.NewWithPools(t, nil).Deployment
 	topictest.Compare(d, func(c policy.Chain) any {
 		revisions := map[string]uint64{}
@@ -91,19 +91,19 @@ func TestTopicsOfLastSelecting(t *testing.T) {
 	}, topictest.Selecting...)
 }
 
-func TestTopicsOfUnpinnedKeys(t *testing.T) {
+func TestWarningAboutFormerOperatorsKeysSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	unpinned := func(c policy.Chain) any { return lint.UnpinnedKeys(c, c.Current()) }
 	topictest.Compare(brokertest.New(t, nil), unpinned, topictest.Operator, topictest.Pins)
 }
 
-func TestTopicsOfRetention(t *testing.T) {
+func TestLookupOfRecordingRetentionSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	d := brokertest.New(t, nil)
 	edits := []topictest.Edit{topictest.Recordings(30), topictest.Recordings(10)}
 	topictest.Compare(d, func(c policy.Chain) any { return c.KeepRecordings() }, edits...)
 	topictest.Compare(d, func(c policy.Chain) any { return c.LongestKeepRecordings() }, edits...)
 }
 
-func TestTopicsOfACheckpoint(t *testing.T) {
+func TestCheckpointVerificationSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	d := brokertest.New(t, nil)
 	head := statement.LogHead{Size: 1, Root: statement.Hash{1}}
 	text, err := logtree.Sign(logtree.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: head, State: statement.Hash{1}}, d.LogKey)

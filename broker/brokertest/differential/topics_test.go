@@ -15,7 +15,7 @@ import (
 )
 
 // Rules skip the revisions in which their topic did not change. This reads every revision, and expects the same answers.
-func TestTopicsAgreeWithReadingEveryRevision(t *testing.T) {
+func TestSkippingIrrelevantRevisionsMatchesReadingEveryRevision(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
 		d := generate.New(rand.New(rand.NewPCG(seed, 64)))

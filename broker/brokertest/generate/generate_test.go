@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/brokertest/seeded"
 )
 
-func TestHonestPlansAreGrantedAndEditsKeepThePolicyValid(t *testing.T) {
+func TestGeneratorProducesGrantableRequestsAndValidPolicyEdits(t *testing.T) {
 	outcomes := seeded.Run(t, 20, func(c *seeded.Case) error {
 		d := New(c.Rand)
 		for _, way := range model.AllWays {
@@ -29,7 +29,7 @@ func TestHonestPlansAreGrantedAndEditsKeepThePolicyValid(t *testing.T) {
 	}
 }
 
-func TestASeedAlwaysGivesTheSamePayloads(t *testing.T) {
+func TestSameRandomSeedGeneratesSamePayloads(t *testing.T) {
 	payloads := func(seed uint64) (all []byte) {
 		d := New(seeded.NewRand(seed))
 		doc, _ := d.RandomDraft(10)

@@ -83,7 +83,7 @@ var modelled = map[string]any{
 	"removal": statement.Removal{},
 }
 
-func TestEveryFieldOfTheProductIsReadOrCannotGiveAccess(t *testing.T) {
+func TestReferenceModelReadsEverySignedFieldThatCanGiveAccess(t *testing.T) {
 	c := comparison{t: t, selected: map[string]bool{}, excused: map[string]bool{}}
 	inspect(t, ".", func(node ast.Node) {
 		if selector, is := node.(*ast.SelectorExpr); is {

@@ -15,7 +15,7 @@ import (
 // Each field, list and map of the policy goes from each of three values to each other one, in a policy with nothing
 // else and in one with every setting. These policies need not be valid. The tests in ../differential sign valid ones,
 // and also check that no revision waits without need.
-func TestAChangeToAnyFieldWaitsUnlessItOnlyRemoves(t *testing.T) {
+func TestPolicyChangeIsDelayedUnlessItOnlyRemovesAccess(t *testing.T) {
 	atOnce := 0
 	for _, path := range pathsBelow(nil, reflect.TypeFor[policy.Document]()) {
 		name := strings.Join(path, ".")

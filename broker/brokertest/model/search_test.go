@@ -17,7 +17,7 @@ import (
 )
 
 // An upper bound that allows everything would hide every bug, and one that is too low would raise false alarms.
-func TestTheSearchFindsWhatTheProductProvesUntilTheHostSeesItEnd(t *testing.T) {
+func TestReferenceModelAllowsLoginsForExactlyAsLongAsTheProduct(t *testing.T) {
 	shared := seeded.Shared(100, func(r *rand.Rand) *generate.Deployment { return generate.New(r) })
 	seeded.Run(t, 500, func(c *seeded.Case) error {
 		d := shared(c).Fork(c.Rand)
@@ -53,7 +53,7 @@ func TestTheSearchFindsWhatTheProductProvesUntilTheHostSeesItEnd(t *testing.T) {
 	}).Require(t, 20, "login")
 }
 
-func TestListedKeysOpenTheSameAccountsAsInSSHDsFiles(t *testing.T) {
+func TestGeneratedSSHDKeyFilesAllowSameAccountsAsReferenceModel(t *testing.T) {
 	seeded.Run(t, 20, func(c *seeded.Case) error {
 		d := generate.New(c.Rand, func(doc *policy.Document) {
 			doc.ListedKeysOnly = &policy.ListedKeysOnly{Hosts: policy.Selector{Labels: map[string]string{"tier": "db"}}}

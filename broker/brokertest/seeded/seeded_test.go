@@ -43,7 +43,7 @@ func failuresOf(t *testing.T, seed, seeds uint64, test func(testing.TB)) string 
 	return strings.Join(r.failures, "\n")
 }
 
-func TestFailureNamesLowestSeedAndCommand(t *testing.T) {
+func TestFailureShowsLowestFailingSeedAndRerunCommand(t *testing.T) {
 	for want, fail := range map[string]func() error{
 		"seed 7: wrong":        func() error { return errors.New("wrong") },
 		"seed 7: panic: wrong": func() error { panic("wrong") },
@@ -63,7 +63,7 @@ func TestFailureNamesLowestSeedAndCommand(t *testing.T) {
 	}
 }
 
-func TestFlagsChooseSeeds(t *testing.T) {
+func TestCommandLineFlagsChooseWhichRandomSeedsRun(t *testing.T) {
 	for _, c := range []struct {
 		seed, seeds uint64
 		want        []uint64
@@ -83,7 +83,7 @@ func TestFlagsChooseSeeds(t *testing.T) {
 	}
 }
 
-func TestStarvedOutcomesFailOnlyAFullRun(t *testing.T) {
+func TestRandomizedTestFailsIfARequiredOutcomeIsTooRare(t *testing.T) {
 	test := func(t testing.TB) {
 		Run(t, 100, func(c *Case) error {
 			if c.Seed <= 2 {
@@ -104,7 +104,7 @@ func TestStarvedOutcomesFailOnlyAFullRun(t *testing.T) {
 	}
 }
 
-func TestSharedValueDependsOnlyOnSeed(t *testing.T) {
+func TestFixtureSharedBetweenCasesDependsOnlyOnTheSeed(t *testing.T) {
 	one := Shared(10, (*rand.Rand).Uint64)
 	other := Shared(10, (*rand.Rand).Uint64)
 	if one(&Case{Seed: 10}) != one(&Case{Seed: 19}) || one(&Case{Seed: 19}) == one(&Case{Seed: 20}) {
@@ -115,7 +115,7 @@ func TestSharedValueDependsOnlyOnSeed(t *testing.T) {
 	}
 }
 
-func TestShrinkKeepsOnlyNeededSteps(t *testing.T) {
+func TestShrinkingAFailingCaseKeepsOnlyTheStepsThatItNeeds(t *testing.T) {
 	for seed := range uint64(50) {
 		steps := NewRand(seed).Perm(40)
 		isNeeded := func(step int) bool { return step < int(seed%5) }

@@ -4,7 +4,7 @@ package soak
 
 import "testing"
 
-func TestTheTagTurnsItOn(t *testing.T) {
+func TestSoakBuildTagEnablesSoakMode(t *testing.T) {
 	if !On {
 		t.Error("make soak runs the randomised tests only briefly")
 	}

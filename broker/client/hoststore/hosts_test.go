@@ -92,7 +92,7 @@ func (f fleet) want(t *testing.T, dir string, unsaved *Unsaved) {
 	must(t, s.Err)
 }
 
-func TestEveryHostIsFoundAfterAnyChanges(t *testing.T) {
+func TestHostStoreFindsEveryHostAfterRandomChanges(t *testing.T) {
 	dir := t.TempDir()
 	random := rand.New(rand.NewPCG(1, 2))
 	all := fleetOf(30, 0)
@@ -115,7 +115,7 @@ func TestEveryHostIsFoundAfterAnyChanges(t *testing.T) {
 	}
 }
 
-func TestAnyOneFileIsRepaired(t *testing.T) {
+func TestHostStoreRepairsAnySingleDamagedFile(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for name, damage := range map[string]func(data, outdated []byte) []byte{
 		"outdated":  func(_, outdated []byte) []byte { return outdated },
@@ -161,7 +161,7 @@ func TestAnyOneFileIsRepaired(t *testing.T) {
 	}
 }
 
-func TestUnsavedChangesApplyUntilAnotherProgramSaves(t *testing.T) {
+func TestHostChangesThatFailedToSaveApplyUntilAnotherProgramSaves(t *testing.T) {
 	dir := t.TempDir()
 	fleetOf(2, 0).mustSave(t, dir)
 	obstacle := filepath.Join(dir, copyFile+baseSuffix)
@@ -232,7 +232,7 @@ func FuzzLegacyFiles(f *testing.F) {
 }
 
 // Named pipes in place of the bases hold the reader up, while a writer finishes the first copy behind it.
-func TestASlowReaderMeetsAWriterAtBothCopies(t *testing.T) {
+func TestSlowReaderGetsAllHostsEvenWhileStoreIsRewritten(t *testing.T) {
 	dir := t.TempDir()
 	next := t.TempDir()
 	fleetOf(20, 0).mustSave(t, dir)
@@ -257,7 +257,7 @@ func TestASlowReaderMeetsAWriterAtBothCopies(t *testing.T) {
 	}
 }
 
-func TestAnOpenReaderHoldsUpNobody(t *testing.T) {
+func TestOpenReaderDoesNotBlockOtherReadersOrWriters(t *testing.T) {
 	dir := t.TempDir()
 	fleetOf(20, 0).mustSave(t, dir)
 	waiting := Open(dir, nil)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestThePositionOfAnOlderReleaseIsNotTrusted(t *testing.T) {
+func TestSyncPositionSavedByOlderReleaseIsDiscarded(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("../testdata/0.4.0")); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAnAccountLeadsToTheRolesThatGiveIt(t *testing.T) {
+func TestHintListsRolesThatGiveAccessToAccount(t *testing.T) {
 	postgres := []statement.Account{"postgres"}
 	anyHost := policy.Selector{Any: true}
 	doc := &policy.Document{

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestShares(t *testing.T) {
+func TestLimitsApplyToEachIPAddressAndEachIPv6Subnet(t *testing.T) {
 	for _, c := range []struct {
 		remote            string
 		perAddress, total int

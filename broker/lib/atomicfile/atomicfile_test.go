@@ -23,7 +23,7 @@ func TestWrittenFileHasItsModeAndOwner(t *testing.T) {
 	}
 }
 
-func TestFailedChangeReturnsAnError(t *testing.T) {
+func TestFailedFileOperationsReturnErrors(t *testing.T) {
 	dir := t.TempDir()
 	occupied := filepath.Join(dir, "occupied")
 	data := []byte("text")

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestNextWriteRemovesWhatAnInterruptedOneLeft: at most one temporary file stays for each path.
-func TestNextWriteRemovesWhatAnInterruptedOneLeft(t *testing.T) {
+// TestNextWriteRemovesTempFileOfInterruptedWrite: at most one temporary file stays for each path.
+func TestNextWriteRemovesTempFileOfInterruptedWrite(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s-1.json")
 	left := filepath.Join(filepath.Dir(path), ".tmp-s-1.json~")
 	if err := os.WriteFile(left, []byte("half"), 0o600); err != nil {
@@ -25,7 +25,7 @@ func TestNextWriteRemovesWhatAnInterruptedOneLeft(t *testing.T) {
 	}
 }
 
-func TestFailedStreamLeavesTheOldFileAlone(t *testing.T) {
+func TestFailedStreamingWriteLeavesTheOldFileUnchanged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup")
 	broken := errors.New("broken")
 	for _, want := range []error{nil, broken} {

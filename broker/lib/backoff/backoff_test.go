@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestPausesDoubleUpToTheMaximumAndStartAgain(t *testing.T) {
+func TestBackoffDoublesUpToMaximumAndResets(t *testing.T) {
 	p := Pauses{First: 3, Max: 20}
 	got := []time.Duration{p.Next(), p.Next(), p.Next(), p.Next(), p.Next()}
 	p.Reset()

@@ -20,7 +20,7 @@ func TestReadStopsAtTheLimit(t *testing.T) {
 	}
 }
 
-func TestOnlySignedFilesMayBeLarge(t *testing.T) {
+func TestOnlyFilesWithSignedMessagesMayExceedTheUsualSizeLimit(t *testing.T) {
 	const signed = `{"payload":"eyJ2`
 	for name, c := range map[string]struct {
 		read func(string) ([]byte, error)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestBothTestsAreFalseIfTheAnswerIsUnclear(t *testing.T) {
+func TestBrokenOrLoopingSymlinkCountsAsNeitherExistingNorMissing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	err := errors.Join(os.WriteFile("file", nil, 0o600), os.Symlink("file", "link"), os.Symlink("nothing", "broken"),
 		os.Symlink("loop", "loop"))

@@ -2,7 +2,7 @@ package inflight
 
 import "testing"
 
-func TestNoKeyTakesEverySlot(t *testing.T) {
+func TestCounterEnforcesPerKeyAndTotalLimits(t *testing.T) {
 	var c Counter[string]
 	limits := Limits{Total: 3, PerKey: 2}
 	var releases []func()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestResultsAreRightAndTheArgumentIsUnchanged(t *testing.T) {
+func TestListHelpersReturnExpectedResultsWithoutMutatingInput(t *testing.T) {
 	isOdd := func(n int) bool { return n%2 == 1 }
 	given := []int{3, 2, 3, 1, 4}
 	shared := slices.Clone(given)
@@ -31,7 +31,7 @@ func TestResultsAreRightAndTheArgumentIsUnchanged(t *testing.T) {
 	}
 }
 
-func TestGetOrAddKeepsTheValueThatItAdded(t *testing.T) {
+func TestMapHelperReturnsTheValueThatItAddedEarlier(t *testing.T) {
 	counts := map[string]*int{}
 	*GetOrAdd(counts, "a") += 2
 	if got := *GetOrAdd(counts, "a"); got != 2 {

@@ -45,7 +45,7 @@ var lines = []string{
 
 var secret = regexp.MustCompile(`«(.*?)»`)
 
-func TestSecretsMasksOnlyPlainValues(t *testing.T) {
+func TestSecretsAreMaskedButPathsAndCommandsAreNot(t *testing.T) {
 	for _, line := range lines {
 		if got, want := Secrets(secret.ReplaceAllString(line, "$1")), secret.ReplaceAllString(line, Mark); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

@@ -25,7 +25,7 @@ var hosts = map[string]string{
 	"http://pim:x@s3cret#@proxy":      "",
 }
 
-func TestParse(t *testing.T) {
+func TestParseAcceptsValidProxyURLsAndHidesPasswordInErrors(t *testing.T) {
 	for text, want := range hosts {
 		proxy, err := Parse(text)
 		switch {

@@ -2,7 +2,7 @@ package text
 
 import "testing"
 
-func TestDecode(t *testing.T) {
+func TestDecodeNormalizesByteOrderMarkCRLFAndUTF16(t *testing.T) {
 	for sentence, c := range map[string]struct{ saved, want string }{
 		"nothing":                        {"", ""},
 		"plain UTF-8":                    {"ä\nb\n", "ä\nb\n"},

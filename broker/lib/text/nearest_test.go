@@ -2,7 +2,7 @@ package text
 
 import "testing"
 
-func TestNearest(t *testing.T) {
+func TestClosestWordIsSuggestedForATypo(t *testing.T) {
 	fields := []string{"hosts", "accounts", "approvals", "longest", "default"}
 	for word, want := range map[string]string{
 		"approvers": "approvals", "apporvals": "approvals", "acounts": "accounts", "longset": "longest",

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAShellReadsALoginAsItWas(t *testing.T) {
+func TestQuotedUserAtHostArgumentPassesThroughShellUnchanged(t *testing.T) {
 	for _, login := range []string{"alice@db1", `CORP\alice@db1`, "o'neil@corp.example@db1"} {
 		if out, err := exec.Command("sh", "-c", "printf %s "+ShellWord(login)).Output(); err != nil || string(out) != login {
 			t.Errorf("%s became %s: %v", login, out, err)

@@ -3,7 +3,7 @@ package text
 import "testing"
 
 // Refusals in the audit log contain these texts.
-func TestCountKeepsItsWording(t *testing.T) {
+func TestNounIsPluralUnlessItsCountIsOne(t *testing.T) {
 	for n, want := range []string{"0 hosts", "1 host", "2 hosts"} {
 		if got := Count(n, "host"); got != want {
 			t.Errorf("got %q, want %q", got, want)

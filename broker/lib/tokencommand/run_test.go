@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-func TestRunReturnsTheTokenForTheAudience(t *testing.T) {
+func TestTokenCommandReceivesTheAudienceAndItsOutputIsTheToken(t *testing.T) {
 	token, err := Run(t.Context(), `echo noise >&2; echo " for.$PIM_SSH_AUDIENCE"`, "$(us)")
 	if token != "for.$(us)" || err != nil {
 		t.Errorf("got %q, %v", token, err)
 	}
 }
 
-func TestRunNamesTheCauseAndNoOutput(t *testing.T) {
+func TestTokenCommandErrorGivesCauseWithoutLeakingStdout(t *testing.T) {
 	for command, want := range map[string]string{
 		"echo SECRET; echo no credentials >&2; exit 3": "exit status 3: no credentials",
 		"true":                  "printed 0 words",
@@ -29,26 +29,26 @@ func TestRunNamesTheCauseAndNoOutput(t *testing.T) {
 	}
 }
 
-func TestRunAcceptsTheLargestOutput(t *testing.T) {
+func TestTokenCommandOutputIsAcceptedUpToTheSizeLimit(t *testing.T) {
 	if token, err := Run(t.Context(), "printf %065536d 0", "us"); len(token) != maxOutput || err != nil {
 		t.Errorf("got %d bytes, %v", len(token), err)
 	}
 }
 
-func TestRunAcceptsADaemonThatKeepsTheOutputOpen(t *testing.T) {
+func TestTokenCommandSucceedsEvenIfItsDaemonKeepsTheOutputOpen(t *testing.T) {
 	if token, err := Run(t.Context(), "echo token; while echo >&2; do sleep 1; done &", "us"); token != "token" ||
 		err != nil {
 		t.Errorf("got %q, %v", token, err)
 	}
 }
 
-func TestRunQuotesNothingOfASilentCommand(t *testing.T) {
+func TestTokenCommandErrorIsOnlyExitStatusIfStderrIsEmpty(t *testing.T) {
 	if _, err := Run(t.Context(), "exit 3", "us"); err == nil || !strings.HasSuffix(err.Error(), "exit status 3") {
 		t.Errorf("got %q", err)
 	}
 }
 
-func TestTheCommandIsStoppedAtTheFirstByteTooMany(t *testing.T) {
+func TestTokenCommandIsStoppedWhenOutputExceedsLimit(t *testing.T) {
 	stopped := false
 	output := capped{full: func() { stopped = true }}
 	for _, size := range []int{maxOutput, 1} {
@@ -59,7 +59,7 @@ func TestTheCommandIsStoppedAtTheFirstByteTooMany(t *testing.T) {
 	}
 }
 
-func TestRunEndsWithItsContext(t *testing.T) {
+func TestTokenCommandIsStoppedWhenItsContextEnds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := Run(ctx, "sleep 1000 | cat", "us"); !errors.Is(err, context.DeadlineExceeded) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestJoinedValuesAreNamedWithTheirLine(t *testing.T) {
+func TestAccidentallyJoinedListItemsAreReportedWithLineNumber(t *testing.T) {
 	const command = "f:2:3: this is read as one command"
 	for name, c := range map[string]struct{ file, want string }{
 		"a forgotten dash":        {"c:\n  - /bin/rm x\n    /opt/restart\n", command},

@@ -14,11 +14,12 @@ import (
 	"pim-ssh/broker/brokertest/soak"
 )
 
-// TestThreatHostileFilesAreRefusedInTime reads files that could make a parser recurse deeply, expand or take very long.
-func TestThreatHostileFilesAreRefusedInTime(t *testing.T) {
+// TestThreat_MaliciousYAMLIsRefusedQuickly reads files that could make a parser recurse deeply, expand or take very
+// long.
+func TestThreat_MaliciousYAMLIsRefusedQuickly(t *testing.T) {
 	maxTokens := maxTokens
 	maxKeys := maxKeys
-	if !soak.On { // the full sizes take many seconds; TestLargeFilesAtEachLimit checks the limits themselves
+	if !soak.On { // the full sizes take many seconds; TestLimitsOnYAMLPunctuationKeysAndEmptyValuesAreExact checks the limits themselves
 		maxTokens = 1000
 		maxKeys = 100
 	}
@@ -107,7 +108,7 @@ func checkLimits(t *testing.T, limits map[string]limit) {
 	}
 }
 
-func TestSmallFilesAtEachLimit(t *testing.T) {
+func TestYAMLNestingAndKeyLengthLimitsAreExact(t *testing.T) {
 	const missing, long = "commas or line breaks are missing", "bytes long"
 	key := strings.Repeat("k", 200)
 	twoAbove := key + ": 1\n" + key + ":\n  - " + key + ":\n      "
@@ -132,7 +133,7 @@ func TestSmallFilesAtEachLimit(t *testing.T) {
 	})
 }
 
-func TestOnlyEmptyValuesCountTowardsTheirLimit(t *testing.T) {
+func TestOnlyEmptyYAMLValuesCountTowardTheLimitOnEmptyValues(t *testing.T) {
 	for file, want := range map[string]int{
 		"a: 1\nb:\n  c: 2\nd:\n- 3\n-\n  4\n- - 5\ne: [6, 7]\nf: {g: 8, h: [9], i: {j: 0}}\n": 0,
 		"a: {[b], {c: 1}, d: 1}\n": 0,
@@ -162,7 +163,7 @@ func TestOnlyEmptyValuesCountTowardsTheirLimit(t *testing.T) {
 	}
 }
 
-func TestLargeFilesAtEachLimit(t *testing.T) {
+func TestLimitsOnYAMLPunctuationKeysAndEmptyValuesAreExact(t *testing.T) {
 	checkLimits(t, map[string]limit{
 		"punctuation":  {repeated("#", "#", ""), 2*maxTokens - 1, "lines and punctuation marks"},
 		"keys":         {manyKeys, maxKeys, "this mapping has more than"},
@@ -170,7 +171,7 @@ func TestLargeFilesAtEachLimit(t *testing.T) {
 	})
 }
 
-func TestFilesAtTheLimitsOfSizeAndTokens(t *testing.T) {
+func TestYAMLFileSizeAndTokenLimitsAreExact(t *testing.T) {
 	checkLimits(t, map[string]limit{"tokens": {repeated("[", ",", ""), maxTokens - 1, "YAML tokens"}})
 	for size, want := range map[int]bool{MaxSize: true, MaxSize + 1: false} {
 		if _, ok := new(Reader).decodeText(make([]byte, size)); ok != want {

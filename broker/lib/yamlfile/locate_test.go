@@ -2,7 +2,7 @@ package yamlfile
 
 import "testing"
 
-func TestLocateFindsTheDeepestStepThatTheFileHas(t *testing.T) {
+func TestPositionOfYAMLKeyFallsBackToItsNearestExistingParent(t *testing.T) {
 	const file = "listen: a\npool: &p {url: u}\nfeed:\n  - name: a\n    url: b\n  - *p\n"
 	for want, path := range map[string][]any{
 		"a.yaml":      {"accept"},

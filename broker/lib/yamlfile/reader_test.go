@@ -10,7 +10,7 @@ import (
 	"github.com/goccy/go-yaml/lexer"
 )
 
-func TestParseRefusesWhatAReviewerCouldMisread(t *testing.T) {
+func TestParseRefusesMisleadingYAMLSuchAsAnchorsAndTags(t *testing.T) {
 	for file, want := range map[string]string{
 		"":                                     "1:1: the file is empty",
 		"a: &b c\n":                            "1:4: anchors (&)",
@@ -75,7 +75,7 @@ func TestParseReadsPlainYAML(t *testing.T) {
 	}
 }
 
-func TestOnlyShortPlainWordsAreJoinedAtAColon(t *testing.T) {
+func TestColonInInlineYAMLListIsTextOnlyInShortUnquotedItems(t *testing.T) {
 	long := strings.Repeat("b", 999)
 	for item, joins := range map[string]bool{long + ":c": true, long + "b:c": false, "[b]:c": false, "b:@c, d": false} {
 		tokens := lexer.Tokenize("{a: [" + item + "]}")
@@ -85,7 +85,7 @@ func TestOnlyShortPlainWordsAreJoinedAtAColon(t *testing.T) {
 	}
 }
 
-func TestPairsLeavesOutKeysThatAreRepeatedOrNotText(t *testing.T) {
+func TestYAMLKeysThatAreRepeatedOrNotStringsAreLeftOut(t *testing.T) {
 	r := Reader{Name: "a.yaml"}
 	pairs, isMapping := r.Pairs(r.Parse([]byte("b: [1]\na:\n  c: d\nb: 3\n7: 4\n")), "the file")
 	var keys []string
@@ -108,7 +108,7 @@ a.yaml:5:1: key 7 is a number: put it in quotes`
 	}
 }
 
-func TestMessagesAreFewAndShort(t *testing.T) {
+func TestYAMLErrorsAreLimitedInNumberAndLength(t *testing.T) {
 	var r Reader
 	r.Parse([]byte(strings.Repeat("\ta\n", 2*maxProblems)))
 	if r.Problems() != maxProblems {

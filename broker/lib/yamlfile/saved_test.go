@@ -22,7 +22,7 @@ var onlyReleasesAccept = []string{
 	"broker: a:1\naccept:\n  - x\u00a0\n",
 }
 
-func TestDecodeSavedReadsWhatReleasesAccepted(t *testing.T) {
+func TestSavedYAMLFilesThatOlderReleasesAcceptedAreStillAccepted(t *testing.T) {
 	for _, file := range onlyReleasesAccept {
 		var got, released savedSettings
 		if err := yaml.NewDecoder(strings.NewReader(file), yaml.Strict()).Decode(&released); err != nil {
@@ -37,7 +37,7 @@ func TestDecodeSavedReadsWhatReleasesAccepted(t *testing.T) {
 	}
 }
 
-func TestDecodeSavedRefusesMistakesAndKeepsTheLimits(t *testing.T) {
+func TestSavedYAMLFileIsRefusedIfItHasMistakesOrExceedsLimits(t *testing.T) {
 	for _, file := range []string{"unknown: 1\n", "broker: a\nbroker: b\n", "accept: " + strings.Repeat("[", 1000),
 		aliasesOfAliases(), "broker: a\n" + strings.Repeat(" ", MaxSize)} {
 		if err := DecodeSaved("a.yaml", []byte(file), new(savedSettings)); err == nil {

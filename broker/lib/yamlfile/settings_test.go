@@ -83,7 +83,7 @@ var acceptedSettings = map[string]string{
 	"JSON":                           `{"listen": ":7443", "feed": [{"url": "https://a/b", "max_line": 9}], "quota": "2GB"}`,
 }
 
-func TestSettingsThatReleasesReadMeanTheSame(t *testing.T) {
+func TestSettingsDecodeSameAsInOlderReleases(t *testing.T) {
 	for what, file := range acceptedSettings {
 		want, err := decodeAsReleased([]byte(file))
 		if err != nil {
@@ -139,7 +139,7 @@ func aliasesOfAliases() string {
 	return file + "listen: !!str *a70\n"
 }
 
-func TestMistakesInSettingsAreReportedWithTheirPlace(t *testing.T) {
+func TestSettingsErrorsIncludeLineAndColumn(t *testing.T) {
 	for what, c := range refusedSettings {
 		err := Decode("a.yaml", []byte(c.file), allKeys, new(settings))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
@@ -148,7 +148,7 @@ func TestMistakesInSettingsAreReportedWithTheirPlace(t *testing.T) {
 	}
 }
 
-func TestOnlyTheMistakeIsReported(t *testing.T) {
+func TestYAMLMistakeCausesNoFollowOnErrors(t *testing.T) {
 	const valid = "listen:\naccept: [a]\nquota: 2GB\npool: {<<: {url: a}}\n" +
 		"feed: [{max_line: 0x10}, {max_line: '7'}, null]\n"
 	for file, want := range map[string]string{

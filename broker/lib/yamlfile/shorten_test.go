@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-func TestShortenKeepsCharactersWhole(t *testing.T) {
+func TestShorteningTextNeverSplitsAUTF8Character(t *testing.T) {
 	if got := Shorten("x" + strings.Repeat("é", 40)); !utf8.ValidString(got) {
 		t.Errorf("%q is not valid UTF-8", got)
 	}

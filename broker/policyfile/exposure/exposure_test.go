@@ -58,7 +58,7 @@ func shareKeys(doc *document, url string) {
 	doc.Issuers["ci"] = ci
 }
 
-func TestWhatAProviderCouldDo(t *testing.T) {
+func TestRiskReportListsRolesThatACompromisedProviderCouldObtain(t *testing.T) {
 	type provider = exposure.Provider
 	trusted := []statement.IssuerName{"corp"}
 	opens := provider{Exposure: policy.Exposure{Asks: true, Approves: true, Opens: true}, ApprovesAll: true}
@@ -119,7 +119,7 @@ func TestWhatAProviderCouldDo(t *testing.T) {
 	}
 }
 
-func TestASharedKeyThatObtainsARoleIsWarnedOfUntilItIsTrusted(t *testing.T) {
+func TestTwoProvidersWithTheSameKeyCauseAWarningUnlessRoleTrustsBoth(t *testing.T) {
 	for _, trusts := range [][]statement.IssuerName{nil, {"ci", "corp"}} {
 		warnings := lint.Risks(policyWith(t, func(r *role, d *document) {
 			shareKeys(d, "")
@@ -133,7 +133,7 @@ func TestASharedKeyThatObtainsARoleIsWarnedOfUntilItIsTrusted(t *testing.T) {
 	}
 }
 
-func TestAProviderCouldEnrolMachinesInAPoolAndBecomeAnAuditor(t *testing.T) {
+func TestRiskReportSaysIfProviderCouldEnrolHostsOrBecomeAnAuditor(t *testing.T) {
 	a := exposure.Of(policyWith(t, func(r *role, d *document) {
 		d.Pools = map[statement.PoolName]policy.Pool{"vm": {Names: "vm-*", Labels: map[string]string{"tier": "web"},
 			Networks: []string{"10.0.0.0/8"}, Most: 1, Silence: 60, By: "job", Instance: "id"}}
@@ -147,7 +147,7 @@ func TestAProviderCouldEnrolMachinesInAPoolAndBecomeAnAuditor(t *testing.T) {
 	}
 }
 
-func TestWhatTheMobileApprovalServerCouldDo(t *testing.T) {
+func TestRiskReportSaysWhatACompromisedMobileApprovalServerCouldDo(t *testing.T) {
 	two := policy.Approvals{Count: 2, From: names{"bob", "carol"}}
 	for name, c := range map[string]struct {
 		edit              func(*role)
@@ -187,7 +187,7 @@ func TestWhatTheMobileApprovalServerCouldDo(t *testing.T) {
 	}
 }
 
-func TestWhatEachKeyOfAnOperatorCouldDo(t *testing.T) {
+func TestRiskReportSaysWhatEachStolenOperatorKeyCouldDo(t *testing.T) {
 	type roles = []statement.RoleName
 	got := exposure.Of(policyWith(t, func(r *role, d *document) {
 		erin := d.People["erin"]

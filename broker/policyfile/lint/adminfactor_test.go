@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestAdminsWhoAreWeakerThanARoleCauseAWarning(t *testing.T) {
+func TestLintWarnsIfAdminMFAIsWeakerThanRoleMFA(t *testing.T) {
 	const touch, pin = policy.SecurityKeyTouch, policy.SecurityKey
 	for name, c := range map[string]struct {
 		role   func(*policy.Role)
@@ -52,7 +52,7 @@ func TestAStewardWithoutTheRequiredSecurityKeyCausesAWarning(t *testing.T) {
 	}
 }
 
-func TestStrongerMFAPinsEachOperatorsKeyOnce(t *testing.T) {
+func TestLintListsOperatorKeysThatAStricterMFASettingNewlyDisqualifies(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) { brokertest.AddSecurityKeys(doc, "dave") })
 	plain := signtest.Public(d.Keys["dave"])
 	security := signtest.Public(brokertest.SecurityKey("dave"))

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestWarningOfAShortKeep(t *testing.T) {
+func TestLintWarnsIfAuditLogRetentionIsUnder30Days(t *testing.T) {
 	for keep, want := range map[statement.Seconds]bool{30*statement.Day - 1: true, 30 * statement.Day: false} {
 		d := withSSO(t)
 		d.Archive = &policy.Archive{At: "/srv/archive", Keep: keep}

@@ -64,7 +64,7 @@ func changingRole(name statement.RoleName, change func(*policy.Role)) func(*poli
 const securityKey = "sk-ssh-ed25519@openssh.com " +
 	"AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIADZr+H6Gwd41OGWVAvpeanD9f+5wA5fodueLDgG85vGAAAABHNzaDo="
 
-func TestWarnings(t *testing.T) {
+func TestLintWarnsAboutRiskyPolicySettings(t *testing.T) {
 	const now statement.Time = 1_797_000_000
 	for what, test := range map[string]struct {
 		change func(*policy.Document)
@@ -231,7 +231,7 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-func TestCommandsThatGiveEverything(t *testing.T) {
+func TestLintDetectsSudoCommandsThatAmountToFullAccess(t *testing.T) {
 	for command, gives := range map[string]bool{
 		"/usr/bin/less /var/log/syslog": true, "/usr/bin/vim": true, "/usr/bin/find /srv -name x": true,
 		"/usr/bin/awk": true, "/usr/bin/python3.12 /opt/x.py": true,
@@ -260,8 +260,8 @@ func TestCommandsThatGiveEverything(t *testing.T) {
 	}
 }
 
-// TestAccountsThatSSHRefusesAreWarnedOf asks the real ssh about each ASCII character that an account can have.
-func TestAccountsThatSSHRefusesAreWarnedOf(t *testing.T) {
+// TestLintWarnsAboutAccountNamesThatSSHRejects asks the real ssh about each ASCII character that an account can have.
+func TestLintWarnsAboutAccountNamesThatSSHRejects(t *testing.T) {
 	refused := 0
 	for c := ' '; c <= '~'; c++ {
 		account, err := statement.ParseAccount("a" + string(c) + "b")

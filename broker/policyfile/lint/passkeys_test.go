@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/policyfile/exposure"
 )
 
-func TestWarningsOfPasskeys(t *testing.T) {
+func TestLintWarnsAboutRiskyOrUselessPasskeySettings(t *testing.T) {
 	for _, c := range []struct {
 		change func(*policy.Role)
 		want   string

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestRiskGoesByTheWorstThatARoleGives(t *testing.T) {
+func TestRoleRiskIsRatedByItsMostDangerousPrivilege(t *testing.T) {
 	sudo := func(as statement.Account, commands ...policy.Command) []policy.SudoRule {
 		return []policy.SudoRule{{As: as, Commands: commands}}
 	}

@@ -49,7 +49,7 @@ func addingOpenRole(change func(*policy.Role)) func(*policy.Document) {
 	}
 }
 
-func TestWarningsOfSignIn(t *testing.T) {
+func TestLintWarnsAboutRiskySSOSettings(t *testing.T) {
 	dbAdmin := func(change func(*policy.Role)) func(*policy.Document) { return changingRole("db-admin", change) }
 	for what, test := range map[string]struct {
 		change func(*policy.Document)
@@ -150,7 +150,7 @@ func TestWarningsOfSignIn(t *testing.T) {
 	}
 }
 
-func TestASignInFactorIsStrongerThanNone(t *testing.T) {
+func TestLintTreatsRoleWithSSOMFAAsStricterThanRoleWithoutMFA(t *testing.T) {
 	doc := withSSO(t)
 	strict := doc.Roles["db-admin"]
 	strict.Eligible = []policy.Name{"corp:dba"}

@@ -14,7 +14,7 @@ var typedAddresses = map[string]string{
 	"DB1": "", "FD00::5": "", "fe80::1%eth0": "", "-oproxycommand": "", "10.0.0.4/24": "",
 }
 
-func TestNewAddressesAreThoseThatSSHDials(t *testing.T) {
+func TestParseAcceptsOnlyHostAddressesThatSSHCanDial(t *testing.T) {
 	for typed, want := range typedAddresses {
 		if got, err := Parse(typed); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q: got %q, %v; want %q", typed, got, err, want)

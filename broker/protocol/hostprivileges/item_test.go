@@ -29,7 +29,7 @@ var releasedItems = map[string]Privilege{
 	"unknown: inventory: no memory": {Kind: KindUnknown, Subject: "inventory", Detail: "no memory"},
 }
 
-func TestItemsHaveTheReleasedFormat(t *testing.T) {
+func TestPrivilegeReportLinesKeepTheFormatOfEarlierReleases(t *testing.T) {
 	for item, p := range releasedItems {
 		if got := p.Item(); got != item {
 			t.Errorf("wrote %q, want %q", got, item)
@@ -43,7 +43,7 @@ func TestItemsHaveTheReleasedFormat(t *testing.T) {
 	}
 }
 
-func TestJSONHasTheReleasedFormat(t *testing.T) {
+func TestPrivilegeJSONKeepsTheFormatOfEarlierReleases(t *testing.T) {
 	const released = `{"what":"break-glass","subject":"breakglass","detail":"password: set, void while this host enforces","since":"2026-11-02T00:00:00Z"}`
 	p := Privilege{Kind: KindPassword, Subject: "breakglass", Detail: "set", Void: true, BreakGlass: true, Since: day(2)}
 	if got, err := json.Marshal(p); string(got) != released {
@@ -70,7 +70,7 @@ var (
 )
 
 // Subjects and details are made of the format's own marks, as somebody who wants to hide a privilege would make them.
-func TestAlertsAreThoseOfTheReleasedBrokers(t *testing.T) {
+func TestSamePrivilegesRaiseAlertsAsInEarlierReleases(t *testing.T) {
 	foreign := rapid.Map(rapid.SliceOfN(rapid.SampledFrom([]string{"x", ": ", "\n", "\xff", `"`, "break-glass", "password",
 		voidMark, "; since 2026-01-02", "; used 2026-01-02", "; seen since 2026-99-99", strings.Repeat("é", 60)}), 1, 5),
 		func(parts []string) string { return strings.Join(parts, "") })
@@ -108,7 +108,7 @@ func FuzzParseItem(f *testing.F) {
 	})
 }
 
-func TestTheFieldsOfADetailAreReadBack(t *testing.T) {
+func TestPrivilegeKeepsItsDetailsWhenFormattedAndParsedAgain(t *testing.T) {
 	read := func(p Privilege) Privilege { return ParseItem(p.Item()) }
 	group := read(GroupPrivilege("alice", "docker", "equals root"))
 	rule := read(SudoPrivilege("%ops", "postgres", "/usr/bin/id", "/etc/sudoers"))

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestResidueKeepsTheWorstWhenItIsCut(t *testing.T) {
+func TestTruncatedReportOfChangesLeftBehindKeepsTheMostDangerous(t *testing.T) {
 	const rule = "planted: /etc/sudoers.d/zz: sudo rules, mode 0440 (by 2026-01-01T00:00:00Z, perhaps before the window)"
 	const cutShort, root = "planted: /etc/sudoers.d/zzzz…", "planted: /etc/passwd:toor: account, uid 0, gid 0"
 	r := Leftovers{Cleared: "why", Beside: "g-a", Findings: []string{"left out: after: x"}}
@@ -27,7 +27,7 @@ func TestResidueKeepsTheWorstWhenItIsCut(t *testing.T) {
 	}
 }
 
-func TestAStoppedScanIsNeverCutFromAReportOrItsSummary(t *testing.T) {
+func TestTruncatedReportStillSaysThatTheScanWasAborted(t *testing.T) {
 	const stopped = "unknown: after: the scan stopped"
 	r := Leftovers{Findings: append(slices.Repeat([]string{"changed: /bin/ls: program, mode 0755"}, 200), stopped)}
 	items := r.Items(100)
@@ -37,7 +37,7 @@ func TestAStoppedScanIsNeverCutFromAReportOrItsSummary(t *testing.T) {
 	}
 }
 
-func TestSetuidRootComesBeforeOtherSetuidFiles(t *testing.T) {
+func TestSetuidRootFilesAreReportedBeforeOtherSetuidFiles(t *testing.T) {
 	for _, root := range []string{"planted: /z: setuid, mode 4755", "changed: /z: setuid, mode 6755 of 0:4, was mode 0755 of 1:1",
 		"planted: /z: setuid, mode 0755: setuid, mode 4755"} {
 		r := Leftovers{Findings: []string{"planted: /a: setuid, mode 4755 of 1000:1000", "planted: /b: setuid, mode 2755 of 0:42",

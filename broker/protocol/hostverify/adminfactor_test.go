@@ -13,7 +13,7 @@ import (
 )
 
 // Anyone can name a revision from before the requirement, so only what the stewards pinned is valid without MFA.
-func TestThreatHostsEnrolledWithoutTheOperatorsMFA(t *testing.T) {
+func TestThreat_HostEnrolledWithoutRequiredMFAIsValidOnlyIfStewardsListIt(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) { brokertest.AddSecurityKeys(doc, "dave") })
 	plain := d.Keys["dave"]
 	pin := brokertest.SecurityKey("dave")
@@ -52,7 +52,7 @@ func TestThreatHostsEnrolledWithoutTheOperatorsMFA(t *testing.T) {
 	}
 }
 
-func TestAHostsOwnTokenNeedsTheOperatorsMFA(t *testing.T) {
+func TestEnrolmentTokenRequiresOperatorMFA(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		brokertest.AddSecurityKeys(doc, "dave")
 		doc.V = 6

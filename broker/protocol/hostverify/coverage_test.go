@@ -105,7 +105,7 @@ func (p *pool) verdict() string {
 	return strings.Join(words, ", ")
 }
 
-func TestAGrantIsVerifiedOnceEveryHostHasClosedItsAccount(t *testing.T) {
+func TestGrantIsVerifiedOnlyAfterAllItsHostsFinishReporting(t *testing.T) {
 	const missing = "incomplete, reports-missing app-2"
 	ends := func(p *pool) { p.report("app-2", 1, statement.GrantEnded, 3600) }
 	for name, c := range map[string]struct {
@@ -169,7 +169,7 @@ func TestAGrantIsVerifiedOnceEveryHostHasClosedItsAccount(t *testing.T) {
 }
 
 // Hosts up to 0.3.0 report the end of a grant at once, and a sudo run's command up to 20 seconds after it began.
-func TestAnAccountStaysOpenForTheCommandOfItsLastSudoRun(t *testing.T) {
+func TestGrantIsIncompleteUntilLastSudoCommandIsReported(t *testing.T) {
 	const running, missing = "incomplete, running app-2", "incomplete, reports-missing app-2"
 	sudo := func(r *statement.Report) {
 		r.Session = "s-1"
@@ -210,7 +210,7 @@ func TestAnAccountStaysOpenForTheCommandOfItsLastSudoRun(t *testing.T) {
 }
 
 // After a restart, the agent reports the commands of its predecessor's runs without their sessions, and some seconds late.
-func TestACommandWithoutASessionBelongsToTheRunOfItsTime(t *testing.T) {
+func TestCommandWithoutSessionIDIsMatchedToSudoRunByTime(t *testing.T) {
 	for name, c := range map[string]struct {
 		first, command statement.Seconds // the second run begins at 100
 		secondRan      bool
@@ -252,7 +252,7 @@ func TestACommandWithoutASessionBelongsToTheRunOfItsTime(t *testing.T) {
 }
 
 // Hosts up to 0.3.0 open a sudo run under the grant of its login, and report its command under the one that allowed it.
-func TestAGrantWithoutSudoWaitsForNoCommand(t *testing.T) {
+func TestGrantWithoutSudoRulesVerifiesEvenIfNoSudoCommandIsReported(t *testing.T) {
 	p := newPool(t, func(_ *policy.Document, role *policy.Role) { role.Sudo = nil })
 	p.report("app-2", 1, statement.SessionOpened, 100, func(r *statement.Report) { r.Service = "sudo" })
 	p.report("app-2", 2, statement.GrantEnded, 101)
@@ -261,7 +261,7 @@ func TestAGrantWithoutSudoWaitsForNoCommand(t *testing.T) {
 	}
 }
 
-func TestZeroValuesVerifyNothing(t *testing.T) {
+func TestZeroValueHostsAndGrantsFailVerification(t *testing.T) {
 	p := newPool(t)
 	trust := hostverify.Trust{Chain: p.Chain}
 	_, claimErr := hostverify.Claim{}.Verify(trust, true)
@@ -288,7 +288,7 @@ func verdictOf(a hostverify.Coverage) verdict.Verdict {
 }
 
 // bob narrows a request to db1 while two approvals are needed. Two others then complete it.
-func TestAnApprovalThatOnceWasValidIsNoForgery(t *testing.T) {
+func TestApprovalByFormerApproverIsNotTreatedAsForged(t *testing.T) {
 	approvers := func(names ...policy.Name) func(*policy.Document) {
 		return func(doc *policy.Document) {
 			role := doc.Roles["db-admin"]
@@ -319,7 +319,7 @@ func TestAnApprovalThatOnceWasValidIsNoForgery(t *testing.T) {
 	}
 }
 
-func TestLoggedGrantMustGiveItsGroupsToTheRightAccount(t *testing.T) {
+func TestGrantInAuditLogMustGiveItsUnixGroupsToTheRightAccount(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
 		role.Groups = []policy.UnixGroup{"adm"}
@@ -338,7 +338,7 @@ func TestLoggedGrantMustGiveItsGroupsToTheRightAccount(t *testing.T) {
 	}
 }
 
-func TestWhichHostsAGrantIsMeantFor(t *testing.T) {
+func TestGrantCoversHostByNameOrByLabelIfItsRoleIncludesTheHost(t *testing.T) {
 	web := map[string]string{"tier": "web"}
 	db1 := []statement.HostName{"db1"}
 	for name, c := range map[string]struct {

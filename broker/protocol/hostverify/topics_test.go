@@ -20,7 +20,7 @@ func claimOf(t *testing.T, enrolment statement.Proof) hostverify.Claim {
 	return claim
 }
 
-func TestTopicsOfAPoolHost(t *testing.T) {
+func TestVerificationOfPoolHostSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	rotated := brokertest.NewProvider(t, "cloud")
 	claim := claimOf(t, p.Enrol(p.ByInstance(rotated, "1"), "web-1", brokertest.Key(t), 0))
@@ -36,7 +36,7 @@ func TestTopicsOfAPoolHost(t *testing.T) {
 	topictest.Compare(p.Deployment, func(c policy.Chain) any { return hostverify.LabelsUnder(c, c.Ref().Revision, token) }, remove)
 }
 
-func TestTopicsOfCheckHost(t *testing.T) {
+func TestCheckThatGrantCoversHostSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	key := brokertest.Key(t)
 	for _, enrolment := range []statement.Proof{p.Enrolment("db1", "web", key), p.Enrol(p.ByKey("app-1"), "app-1", key, 0)} {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTheCacheIsEmptiedOnlyWhenItIsFull(t *testing.T) {
+func TestCacheOfVerifiedTokensIsEmptiedOnlyWhenItIsFull(t *testing.T) {
 	var cache verifiedTokens
 	cache.put(Token{compact: strings.Repeat("a", maxVerifiedBytes-1)})
 	cache.put(Token{compact: "b"})

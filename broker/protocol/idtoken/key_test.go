@@ -18,7 +18,7 @@ func rsaOf(bits uint) *rsa.PublicKey {
 	return &rsa.PublicKey{N: n.SetBit(n, 0, 1), E: 65537}
 }
 
-func TestWeakAndForeignKeysAreRefused(t *testing.T) {
+func TestWeakAndUnsupportedProviderKeysAreRefused(t *testing.T) {
 	const refused = "expected an RSA key"
 	for name, c := range map[string]struct {
 		id     string
@@ -40,7 +40,7 @@ func TestWeakAndForeignKeysAreRefused(t *testing.T) {
 	}
 }
 
-func TestDamagedKeysAreRefused(t *testing.T) {
+func TestMalformedProviderKeysAreRefused(t *testing.T) {
 	good, err := idtoken.KeyOf("", rsaOf(2048))
 	if err != nil {
 		t.Fatal(err)

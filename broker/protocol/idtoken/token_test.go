@@ -36,7 +36,7 @@ func TestClaimsAreFoundByTheirPath(t *testing.T) {
 	}
 }
 
-func TestTimesOutsideTheRangeAreZero(t *testing.T) {
+func TestTimeClaimThatIsOutOfRangeIsReadAsZero(t *testing.T) {
 	for text, want := range map[string]statement.Time{"-5": 0, "0.5": 0, "1": 1, "1e11": 1e11, "100000000001": 0} {
 		if got := (idtoken.Claims{"at": []byte(text)}).Time("at"); got != want {
 			t.Errorf("%s is %d, want %d", text, got, want)
@@ -59,7 +59,7 @@ func TestMalformedTokensAreRefused(t *testing.T) {
 	}
 }
 
-func TestVerifyTriesOnlyTheKeysThatATokenCanName(t *testing.T) {
+func TestVerifySkipsKeysWhoseIDDiffersFromToken(t *testing.T) {
 	p := brokertest.NewProvider(t, "corp")
 	token, err := idtoken.Parse(p.Token(brokertest.Claims{"sub": "zoe"}))
 	if err != nil {
@@ -97,7 +97,7 @@ func FuzzToken(f *testing.F) {
 	})
 }
 
-func TestKeysOfAnObjectAndInvalidText(t *testing.T) {
+func TestTokenWithInvalidUnicodeIsFlaggedButItsClaimsAreStillRead(t *testing.T) {
 	for name, isInvalid := range map[string]bool{"Zoë": false, `\ud83d`: true} {
 		token, err := idtoken.Parse(unsigned(`{"name":"` + name + `","roles":{"dba":{"1":"x"},"web":false,"ops":{}}}`))
 		if err != nil || token.HasInvalidText != isInvalid || !slices.Equal(token.Keys("roles"), []string{"dba"}) {
@@ -106,7 +106,7 @@ func TestKeysOfAnObjectAndInvalidText(t *testing.T) {
 	}
 }
 
-func TestTheZeroTokenDoesNotVerify(t *testing.T) {
+func TestEmptyTokenFailsVerification(t *testing.T) {
 	var token idtoken.Token
 	keys := []idtoken.Key{brokertest.NewProvider(t, "corp").Key}
 	if _, err := token.Verify(keys); err != idtoken.ErrNoKey {

@@ -16,7 +16,7 @@ func verify(compact string, keys ...idtoken.Key) error {
 	return err
 }
 
-func TestACachedTokenStillNeedsItsKeyAndItsExactText(t *testing.T) {
+func TestCachedTokenIsRefusedIfItIsAlteredOrItsKeyIsWithdrawn(t *testing.T) {
 	p := brokertest.NewProvider(t, "corp")
 	other := brokertest.NewProvider(t, "other")
 	zoe := p.Token(brokertest.Claims{"sub": "zoe"})

@@ -29,7 +29,7 @@ func oneAtATime(proofs ...statement.Proof) func(uint64) ([]statement.Proof, erro
 	}
 }
 
-func TestOnlyThePinnedHistoryIsAccepted(t *testing.T) {
+func TestJoiningAcceptsOnlyThePolicyHistoryThatTheJoinCodeNames(t *testing.T) {
 	own := threeRevisions(t)
 	other := threeRevisions(t)
 	l := invite.Line{Kind: invite.Host, Address: "b1:7443", Pin: own[1].Hash()}
@@ -54,7 +54,7 @@ func TestOnlyThePinnedHistoryIsAccepted(t *testing.T) {
 	}
 }
 
-func TestAnEndlessHistoryIsCutOffAtItsLimits(t *testing.T) {
+func TestJoinStopsFetchingEndlessPolicyHistoryAtLimits(t *testing.T) {
 	l := invite.Line{Kind: invite.Host, Address: "b1:7443"}
 	for name, limits := range map[string][2]int{"revisions": {300, 1 << 30}, "bytes": {1 << 16, 150_000}} {
 		invite.SetHistoryLimits(t, limits[0], limits[1])

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestALineRecognisesItsTokenKeyButDoesNotDetermineIt(t *testing.T) {
+func TestEnrolmentKeyCanBeRecognisedButNotDerivedFromItsJoinCode(t *testing.T) {
 	l := newJoinCode(t, invite.Host, "b1:7443")
 	other := newJoinCode(t, invite.Host, "b1:7443")
 	key := l.NewTokenKey()
@@ -23,7 +23,7 @@ func TestALineRecognisesItsTokenKeyButDoesNotDetermineIt(t *testing.T) {
 	}
 }
 
-func TestAHostLetterHasAKeyAndAToken(t *testing.T) {
+func TestJoinMessageForHostKeepsItsKeyAndTokenWhenEncodedAndParsed(t *testing.T) {
 	letter := invite.HostLetter{Key: newJoinCode(t, invite.Host, "b1:7443").NewTokenKey(),
 		Token: statement.Proof{Payload: []byte("{}"), Signatures: [][]byte{{1}}}}
 	data, _ := letter.Encode()
@@ -35,7 +35,7 @@ func TestAHostLetterHasAKeyAndAToken(t *testing.T) {
 	}
 }
 
-func TestALineFindsOnlyThePoolOfItsKey(t *testing.T) {
+func TestJoinCodeMatchesOnlyPoolThatListsItsKey(t *testing.T) {
 	l := newJoinCode(t, invite.Pool, "b1:7443")
 	key, _ := statement.KeyOfPublic(l.ProvisioningKey().Public())
 	doc := &policy.Document{Pools: map[statement.PoolName]policy.Pool{"web": {Keys: []statement.Key{key}}}}

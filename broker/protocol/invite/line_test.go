@@ -21,7 +21,7 @@ func newJoinCode(t testing.TB, kind invite.Kind, address string) invite.Line {
 	return l
 }
 
-func TestALineSurvivesShellsAndWrapping(t *testing.T) {
+func TestJoinCodeNeedsNoShellQuotingAndSurvivesLineWrapping(t *testing.T) {
 	for _, address := range []string{"b1:7443", "[fd00::5]:7443", strings.Repeat("b", 53) + ".corp.example:7443"} {
 		l := newJoinCode(t, invite.Broker, address)
 		text := l.Text()
@@ -37,7 +37,7 @@ func TestALineSurvivesShellsAndWrapping(t *testing.T) {
 	}
 }
 
-func TestAnAddressThatDoesNotFitIsRefused(t *testing.T) {
+func TestJoinCodeRefusesInvalidOrOverlongAddress(t *testing.T) {
 	for _, address := range []string{"", "b1", "b1:", ":7443", "b 1:7443", "b1;id:7443",
 		strings.Repeat("b", 300) + ":7443"} {
 		if _, err := invite.New(invite.Host, address, statement.Hash{}, expires); err == nil {
@@ -46,13 +46,13 @@ func TestAnAddressThatDoesNotFitIsRefused(t *testing.T) {
 	}
 }
 
-func TestTheLongestDNSNameFits(t *testing.T) {
+func TestJoinCodeCanHoldTheLongestDNSName(t *testing.T) {
 	if text := newJoinCode(t, invite.Broker, strings.Repeat("b.", 126)+"b:65535").Text(); len(text) != invite.MaxLength {
 		t.Errorf("the longest line has %d characters", len(text))
 	}
 }
 
-func TestEveryCutAndEveryTypoIsRefused(t *testing.T) {
+func TestTruncatedOrMistypedJoinCodeIsRefused(t *testing.T) {
 	text := newJoinCode(t, invite.Host, "b1.corp.example:7443").Text()
 	for i := range text {
 		typo := []byte(text)
@@ -65,7 +65,7 @@ func TestEveryCutAndEveryTypoIsRefused(t *testing.T) {
 	}
 }
 
-func TestALineOfAnUnknownKindOrInMuchWhiteSpaceIsRefused(t *testing.T) {
+func TestJoinCodeWithUnknownKindOrExcessWhitespaceIsRefused(t *testing.T) {
 	if _, err := invite.New("steward", "b1:7443", statement.Hash{}, expires); err == nil {
 		t.Error("an unknown kind is accepted")
 	}
@@ -78,13 +78,13 @@ func TestALineOfAnUnknownKindOrInMuchWhiteSpaceIsRefused(t *testing.T) {
 	}
 }
 
-func TestALineWithoutAnAddressIsRefused(t *testing.T) {
+func TestJoinCodeWithoutAddressIsRefused(t *testing.T) {
 	if _, err := invite.Parse(strings.Replace(newJoinCode(t, invite.Host, "b1:7443").Text(), "b1:7443.", "", 1)); err == nil {
 		t.Error("it is accepted")
 	}
 }
 
-func TestALineWorksOnlyForItsCommandAndUntilItExpires(t *testing.T) {
+func TestJoinCodeWorksOnlyForItsCommandAndUntilItExpires(t *testing.T) {
 	pool := newJoinCode(t, invite.Pool, "b1:7443")
 	if err := pool.Check(invite.Host, expires-1); err != nil {
 		t.Error(err)
@@ -97,7 +97,7 @@ func TestALineWorksOnlyForItsCommandAndUntilItExpires(t *testing.T) {
 	}
 }
 
-func TestKeysDependOnThePurposeAndTheWholeLine(t *testing.T) {
+func TestDerivedKeysDependOnPurposeAndWholeJoinCode(t *testing.T) {
 	l := newJoinCode(t, invite.User, "b1:7443")
 	otherPin := l
 	otherPin.Pin[0]++

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/protocol/refusal"
 )
 
-func TestABrokerCanNeitherReadNorAlterAMailbox(t *testing.T) {
+func TestBrokerCanNeitherReadNorAlterRelayedJoinMessages(t *testing.T) {
 	l := newJoinCode(t, invite.User, "b1:7443")
 	other := newJoinCode(t, invite.User, "b1:7443")
 	letter := l.SealLetter([]byte("the letter"))
@@ -40,7 +40,7 @@ func TestABrokerCanNeitherReadNorAlterAMailbox(t *testing.T) {
 	}
 }
 
-func TestOnlyAReplyErasesAHostsLetter(t *testing.T) {
+func TestJoinMessageForHostMayBeMissingOnlyIfHostHasReplied(t *testing.T) {
 	l := newJoinCode(t, invite.Host, "b1:7443")
 	letter := l.SealLetter(make([]byte, invite.MaxMessage))
 	reply := l.SealReply([]byte("the reply"))

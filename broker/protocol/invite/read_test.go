@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/protocol/invite"
 )
 
-func TestALineIsReadFromAnArgumentOrStandardInput(t *testing.T) {
+func TestJoinCodeIsReadFromArgumentOrStdin(t *testing.T) {
 	l := newJoinCode(t, invite.Host, "b1:7443")
 	text := l.Text()
 	for _, c := range [][2]string{{text, ""}, {"-", text + "\n"}, {"-", text[:70] + "\n" + text[70:]},

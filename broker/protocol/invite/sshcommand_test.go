@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheSSHCommandQuotesAnAccountOfADomain(t *testing.T) {
+func TestSuggestedSSHCommandQuotesDomainAccount(t *testing.T) {
 	role := policy.Role{Accounts: []statement.Account{`CORP\alice`}}
 	role.Hosts.Names = []statement.HostName{"db1"}
 	doc := &policy.Document{Roles: map[statement.RoleName]policy.Role{"shell": role}}
@@ -16,7 +16,7 @@ func TestTheSSHCommandQuotesAnAccountOfADomain(t *testing.T) {
 	}
 }
 
-func TestTheSSHCommandPrefersRootAndNamesOnlyAccountsOfTheHost(t *testing.T) {
+func TestSuggestedSSHCommandPrefersRootAmongAccountsOfHost(t *testing.T) {
 	role := policy.Role{Accounts: []statement.Account{"deploy", "root"}}
 	role.Hosts.Names = []statement.HostName{"db1"}
 	doc := &policy.Document{Roles: map[statement.RoleName]policy.Role{"shell": role}}

@@ -57,7 +57,7 @@ func TestEachChangedByteOfACheckpointIsRefused(t *testing.T) {
 	}
 }
 
-func TestSignaturesOfWitnessesAreIgnored(t *testing.T) {
+func TestThirdPartySignaturesOnACheckpointAreIgnored(t *testing.T) {
 	own := string(signed(t, head, signtest.Ed25519("b1 log")))
 	witnessed := own + "— witness.example " + strings.Repeat("QUJD", 25) + "\n"
 	if opened, err := Open([]byte(witnessed), here, brokers); err != nil || string(opened.Text) != own {

@@ -31,7 +31,7 @@ func (r *servedLog) grow(t *testing.T, to [][]byte) {
 	}
 }
 
-func TestExtends(t *testing.T) {
+func TestConsistencyCheckAcceptsAppendedLogAndRejectsRewrittenLog(t *testing.T) {
 	var leaves [][]byte
 	for i := range 1000 {
 		leaves = append(leaves, fmt.Appendf(nil, "event %d", i))

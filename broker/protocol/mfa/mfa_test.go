@@ -16,7 +16,7 @@ var (
 	withPIN = statement.Signer{Key: touched.Key, Presence: true, Verified: true}
 )
 
-func TestARolesSecurityKeyNeedsItsPIN(t *testing.T) {
+func TestRoleThatRequiresASecurityKeyAlsoRequiresItsPIN(t *testing.T) {
 	for name, c := range map[string]struct {
 		required policy.FactorKind
 		signer   statement.Signer
@@ -38,7 +38,7 @@ func TestARolesSecurityKeyNeedsItsPIN(t *testing.T) {
 	}
 }
 
-func TestWhichMessagesNeedTheMFAOfAdmins(t *testing.T) {
+func TestSensitiveAdminMessagesRequireAdminMFA(t *testing.T) {
 	const ofOperators, ofStewards = policy.SecurityKeyTouch, policy.SecurityKey
 	doc := &policy.Document{OperatorSecondFactor: ofOperators, Stewards: policy.Stewards{SecondFactor: ofStewards}}
 	for name, c := range map[string]struct {
@@ -61,7 +61,7 @@ func TestWhichMessagesNeedTheMFAOfAdmins(t *testing.T) {
 	}
 }
 
-func TestAnAdminIsToldWhetherTheKeyOrThePINIsMissing(t *testing.T) {
+func TestAdminMFAErrorDistinguishesMissingKeyFromMissingPIN(t *testing.T) {
 	doc := &policy.Document{OperatorSecondFactor: policy.SecurityKey}
 	stewards := &policy.Document{Stewards: policy.Stewards{SecondFactor: policy.SecurityKey}}
 	for signer, want := range map[statement.Signer]refusal.Code{

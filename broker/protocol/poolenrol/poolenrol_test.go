@@ -86,7 +86,7 @@ func TestAPoolAdmitsOnlyItsOwnHosts(t *testing.T) {
 	}
 }
 
-func TestATokenEndsWithTheFirstOfItsLimits(t *testing.T) {
+func TestPoolEnrolmentTokenExpiresAtEarliestOfItsDeadlines(t *testing.T) {
 	p, app, web := tokens(t)
 	for name, c := range map[string]struct {
 		token                   signed
@@ -105,7 +105,7 @@ func TestATokenEndsWithTheFirstOfItsLimits(t *testing.T) {
 	}
 }
 
-func TestAnOperatorsTokenCannotUseTheNamesOfAPool(t *testing.T) {
+func TestOperatorCannotEnrolAHostUnderANameReservedForAPool(t *testing.T) {
 	p, _, _ := tokens(t)
 	for _, c := range []struct {
 		name    statement.HostName

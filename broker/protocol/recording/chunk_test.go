@@ -36,7 +36,7 @@ func sealed() Piece {
 	return must(Seal(header, events[1].Append(events[0].Append(nil)), []policy.Recipient{policy.Recipient(frank.Recipient().String())}, host))
 }
 
-func TestOnlyARecipientReadsAPiece(t *testing.T) {
+func TestOnlyRecipientCanDecryptRecordingChunk(t *testing.T) {
 	data := must(sealed().Encode())
 	p := must(ParsePiece(data))
 	if _, key, err := p.Verify(); err != nil || key != must(statement.KeyOf(host.PublicKey())) {
@@ -51,7 +51,7 @@ func TestOnlyARecipientReadsAPiece(t *testing.T) {
 	}
 }
 
-func TestAChangedPieceDoesNotVerify(t *testing.T) {
+func TestAlteredRecordingChunkFailsVerification(t *testing.T) {
 	swapped := sealed()
 	renamed := sealed()
 	swapped.Sealed = sealed().Sealed
@@ -64,7 +64,7 @@ func TestAChangedPieceDoesNotVerify(t *testing.T) {
 	}
 }
 
-func TestTheLargestPieceFitsItsLimit(t *testing.T) {
+func TestLargestRecordingChunkFitsSizeLimit(t *testing.T) {
 	var recipients []policy.Recipient
 	for range policy.MaxRecipients {
 		recipients = append(recipients, policy.Recipient(frank.Recipient().String()))

@@ -20,7 +20,7 @@ import (
 var update = flag.Bool("update", false, "add new codes to testdata/codes")
 
 // Codes and their arguments stand in records. testdata/codes has every one that ever existed; -update adds new ones.
-func TestCodesAreFrozen(t *testing.T) {
+func TestErrorCodesAndTheirArgumentsNeverChange(t *testing.T) {
 	const path = "testdata/codes"
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -40,7 +40,7 @@ func TestCodesAreFrozen(t *testing.T) {
 	for _, code := range slices.Sorted(maps.Keys(codes)) {
 		fmt.Fprintln(&lines, strings.TrimSpace(string(code)+": "+codes[code].args))
 		if _, known := frozen[code]; !known && !*update {
-			t.Errorf("%s is new: go test ./broker/protocol/refusal -run TestCodesAreFrozen -update", code)
+			t.Errorf("%s is new: go test ./broker/protocol/refusal -run TestErrorCodesAndTheirArgumentsNeverChange -update", code)
 		}
 	}
 	if *update && !t.Failed() {
@@ -50,7 +50,7 @@ func TestCodesAreFrozen(t *testing.T) {
 	}
 }
 
-func TestTextsNameOnlyTheArgumentsOfTheirCode(t *testing.T) {
+func TestErrorTemplatesUseOnlyArgumentsOfTheirCode(t *testing.T) {
 	place := regexp.MustCompile(`\{(\w*)(:quoted)?\}`)
 	for code, entry := range codes {
 		for _, found := range place.FindAllStringSubmatch(entry.text+entry.hint, -1) {
@@ -61,7 +61,7 @@ func TestTextsNameOnlyTheArgumentsOfTheirCode(t *testing.T) {
 	}
 }
 
-func TestACodeOfALaterReleaseIsShownWithItsArguments(t *testing.T) {
+func TestUnknownErrorCodeIsShownWithItsArguments(t *testing.T) {
 	later := Reason{Code: "moon-wrong", Args: []string{"full", "new"}, Cause: &Reason{Code: "code-wrong"}}
 	if got := later.String(); got != "moon-wrong full new: the TOTP code is wrong" {
 		t.Error(got)
@@ -70,7 +70,7 @@ func TestACodeOfALaterReleaseIsShownWithItsArguments(t *testing.T) {
 
 // Refuse takes a code with its arguments, wherever it is called. The rules never refuse by
 // free text, because it could end up in the record.
-func TestRulesRefuseByCode(t *testing.T) {
+func TestAccessRulesRefuseWithErrorCodesNeverFreeText(t *testing.T) {
 	rules := []string{"broker", "broker/protocol/mfa", "broker/protocol/idtoken/claims", "broker/protocol/poolenrol", "broker/rules/fsm"}
 	set := token.NewFileSet()
 	calls := 0

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestEveryKindHasItsHTTPStatusAndExitCode(t *testing.T) {
+func TestEveryErrorKindHasHTTPStatusAndExitCode(t *testing.T) {
 	want := map[Kind][2]int{Invalid: {400, 1}, Denied: {403, 3}, Missing: {404, 4}, Conflict: {409, 7},
 		Expired: {410, 6}, Unavailable: {503, 69}}
 	for kind, codes := range want {

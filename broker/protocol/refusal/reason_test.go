@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestAReasonIsEncodedAsATextOrACode(t *testing.T) {
+func TestReasonForRefusalIsEncodedEitherAsTextOrAsErrorCode(t *testing.T) {
 	for text, reason := range map[string]Reason{
 		`""`: {}, `"too late"`: {Text: "too late"}, `{"code":"code-wrong"}`: {Code: "code-wrong"},
 	} {
@@ -24,7 +24,7 @@ func TestAReasonIsEncodedAsATextOrACode(t *testing.T) {
 	}
 }
 
-func TestAnInvalidReasonIsNeitherDecodedNorEncoded(t *testing.T) {
+func TestMalformedReasonForRefusalCanBeNeitherDecodedNorEncoded(t *testing.T) {
 	for _, text := range []string{`{}`, `{"code":"code-wrong","args":1}`, "\"\xff\""} {
 		if new(Reason).UnmarshalJSONFrom(jsontext.NewDecoder(strings.NewReader(text))) == nil {
 			t.Errorf("%q is decoded", text)
@@ -37,7 +37,7 @@ func TestAnInvalidReasonIsNeitherDecodedNorEncoded(t *testing.T) {
 	}
 }
 
-func TestAReasonIsWordedByTheRulesThatHaveItsCode(t *testing.T) {
+func TestRefusalIsShownAsRawCodeUnderRulesOlderThanTheCode(t *testing.T) {
 	cutShort := Reason{Code: "grant-lapsed", Args: []string{"g-1"}}
 	for rules, want := range map[int]string{3: "grant-lapsed g-1", 4: "grant g-1 expired at {lapsed}"} {
 		if got := cutShort.WordedBy(rules, nil).Text; got != want {

@@ -2,7 +2,7 @@ package verdict
 
 import "testing"
 
-func TestAReasonSaysWhereWhenAndWhatToDo(t *testing.T) {
+func TestReasonForVerdictNamesTheHostTheTimeAndTheNextStep(t *testing.T) {
 	const first, second = "1970-01-01T00:00:01Z", "1970-01-01T00:00:02Z"
 	for want, r := range map[string]Reason{
 		"lost (on db1, between " + first + " and " + second + "); check pim-ssh host show db1, then try again": {

@@ -2,7 +2,7 @@ package verdict
 
 import "testing"
 
-func TestOnlyACheckWithoutReasonsIsVerified(t *testing.T) {
+func TestVerdictIsVerifiedOnlyIfNoProblemWasFound(t *testing.T) {
 	missing := Reason{State: Incomplete}
 	forged := Reason{State: Failed}
 	for name, try := range map[string]struct {

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAcceptingWhatAHostHasReportedRaisesNoAlert(t *testing.T) {
+func TestAcceptingAFindingRaisesNoAlertIfHostAlreadyReportedIt(t *testing.T) {
 	const (
 		agent    = "cloud agent: ssm: runs commands as root"
 		finding  = "other_sshd: /usr/sbin/dropbear: another ssh server runs; try: stop it"

@@ -15,7 +15,7 @@ import (
 )
 
 // The manual states these figures.
-func TestFalseAlertsOfAThousandPeople(t *testing.T) {
+func TestFalseAlertRateForThousandUsersMatchesManual(t *testing.T) {
 	start := statement.TimeOf(time.Date(2026, 10, 2, 0, 0, 0, 0, time.UTC))
 	d := New(Difference)
 	var grants, warnings, infos [3]int

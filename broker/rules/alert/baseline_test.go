@@ -11,7 +11,7 @@ import (
 )
 
 // With alice's stolen key somebody asks at night from elsewhere, and opens roles that need no approval.
-func TestThreatOwnRequestsMakeNoHourUsual(t *testing.T) {
+func TestThreat_UnapprovedRequestsAreNotLearnedAsUsualBehaviour(t *testing.T) {
 	for _, rule := range []policy.AlertRule{policy.UnusualHour, policy.NewNetwork} {
 		r := newTestLog(t, nil)
 		r.activate(12, "bob")
@@ -31,7 +31,7 @@ func TestThreatOwnRequestsMakeNoHourUsual(t *testing.T) {
 	}
 }
 
-func TestHoursWrapAtMidnightAndKnowWeekends(t *testing.T) {
+func TestUsualHoursWrapAtMidnightAndTreatWeekendsSeparately(t *testing.T) {
 	var u usualHours
 	late := monday + 14*hour
 	u.add(late)
@@ -40,7 +40,7 @@ func TestHoursWrapAtMidnightAndKnowWeekends(t *testing.T) {
 	}
 }
 
-func TestAGrantThatAnAlertEndsMakesNothingUsual(t *testing.T) {
+func TestGrantEndedByAnAlertIsNotLearnedAsUsualBehaviour(t *testing.T) {
 	r := newTestLog(t, changeRole("db-admin", func(r *policy.Role) {
 		r.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.NewNetwork: policy.EndGrant}
 	}))
@@ -53,7 +53,7 @@ func TestAGrantThatAnAlertEndsMakesNothingUsual(t *testing.T) {
 	}
 }
 
-func TestAFloodDisplacesOnlyItsOwnRule(t *testing.T) {
+func TestAlertFloodEvictsOnlyAlertsOfSameRule(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.report(statement.HostEntered, "")
 	for range MaxAlerts {
@@ -64,7 +64,7 @@ func TestAFloodDisplacesOnlyItsOwnRule(t *testing.T) {
 	}
 }
 
-func TestRoundsOfAReview(t *testing.T) {
+func TestEachAccessReviewShowsRecommendationAndOutcomeForEachUser(t *testing.T) {
 	r := newTestLog(t, reviewed)
 	want := func(afterDays statement.Time, text string) {
 		t.Helper()
@@ -93,7 +93,7 @@ func TestRoundsOfAReview(t *testing.T) {
 	want(60, "alice remove/open erin remove/remove frank remove/remove ")
 }
 
-func TestNobodyAcknowledgesTheirOwnAction(t *testing.T) {
+func TestUsersCannotAcknowledgeAlertsAboutTheirOwnActions(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.Open(r.request(office), "dave")
 	r.revise(emergency)

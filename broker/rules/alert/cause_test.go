@@ -66,7 +66,7 @@ func TestOneCauseOnManyHostsIsOneAlert(t *testing.T) {
 	}
 }
 
-func TestAnOpenAlertHidesNoOtherCause(t *testing.T) {
+func TestOpenAlertDoesNotSuppressAlertWithDifferentCause(t *testing.T) {
 	const rule, other = "sudoers_rule: /etc/sudoers: user1 may run all", "sudoers_rule: /etc/sudoers: user2 may run all"
 	for name, next := range map[string]func(*testLog){
 		"another finding":    func(r *testLog) { r.reportReady("db2", other) },
@@ -97,7 +97,7 @@ func TestHostsThatStopEnforcingAtDifferentTimesRaiseAnAlertEach(t *testing.T) {
 	r.wantAlerts(t, policy.HostObserving, 3)
 }
 
-func TestRealBreakglassSessionsNeverShareAnAlert(t *testing.T) {
+func TestEachBreakGlassSessionOutsideADrillRaisesItsOwnAlert(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.session("db1", statement.HostEntered, "e-1")
 	r.session("db2", statement.HostEntered, "e-1")
@@ -119,7 +119,7 @@ func TestAFindingRaisesOneAlertWhileItLasts(t *testing.T) {
 	r.wantAlerts(t, policy.HostFinding, 2)
 }
 
-func TestASavedDetectorKeepsItsCauses(t *testing.T) {
+func TestAlertDeduplicationSurvivesSaveAndReload(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.reportReady("db1", "x")
 	r.alerts("")
@@ -137,7 +137,7 @@ func TestASavedDetectorKeepsItsCauses(t *testing.T) {
 	}
 }
 
-func TestAPowerCutIsNotReportedAsACountOfReports(t *testing.T) {
+func TestAlertAfterPowerLossSaysThatHostStoppedUncleanly(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.reportReady("db1")
 	r.Now += hour

@@ -18,7 +18,7 @@ func (r *testLog) runCommands(n int) {
 	}
 }
 
-func TestCommandsAndShellsAreCountedSeparately(t *testing.T) {
+func TestAlertsCountSingleCommandAndShellGrantsSeparately(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.runCommands(9)
 	r.activate(9, "bob")
@@ -41,7 +41,7 @@ func TestCommandsAndShellsAreCountedSeparately(t *testing.T) {
 	}
 }
 
-func TestCommandsDoNotHideAFirstShell(t *testing.T) {
+func TestFirstShellCountsAsFirstUseOfRoleEvenAfterSingleCommands(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.runCommands(3)
 	shell := r.request(office).Stem.Request()
@@ -57,7 +57,7 @@ func TestCommandsDoNotHideAFirstShell(t *testing.T) {
 	}
 }
 
-func TestANightlyScriptDoesNotMakeAShellAtNightUsual(t *testing.T) {
+func TestNightlyCommandsDoNotSuppressUnusualHourAlertForShell(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.activate(10, "bob")
 	r.Now += 17 * hour
@@ -71,7 +71,7 @@ func TestANightlyScriptDoesNotMakeAShellAtNightUsual(t *testing.T) {
 	}
 }
 
-func TestAScriptsFirstShellIsJudgedByTheHoursOfItsCommands(t *testing.T) {
+func TestFirstShellRaisesAlertIfOutsideUsersUsualHoursForCommands(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.runCommands(10)
 	r.Now += 17 * hour
@@ -81,7 +81,7 @@ func TestAScriptsFirstShellIsJudgedByTheHoursOfItsCommands(t *testing.T) {
 	}
 }
 
-func TestSavedDailyCountsKeepTheirReleasedNames(t *testing.T) {
+func TestDailyCountsSavedByEarlierReleasesAreStillRead(t *testing.T) {
 	var saved use
 	if err := json.Unmarshal([]byte(`{"OnLastDay":2,"BusiestDay":7}`), &saved); err != nil || saved.perDay != (perDay{2, 7}) {
 		t.Errorf("got %+v, %v", saved, err)

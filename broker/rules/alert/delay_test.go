@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAWaitingRevisionRaisesAtLeastAWarning(t *testing.T) {
+func TestAlertAboutDelayedRevisionIsAtLeastAWarning(t *testing.T) {
 	for name, c := range map[string]struct {
 		rules     int
 		set, want policy.Severity

@@ -25,7 +25,7 @@ func newDirectoryLog(t *testing.T) *testLog {
 	})
 }
 
-func TestSamePairFiresWhereADirectoryGroupApproves(t *testing.T) {
+func TestAlertAboutAlwaysHavingSameApproverAlsoCoversSSOGroups(t *testing.T) {
 	r := newDirectoryLog(t)
 	for range 20 {
 		r.Open(r.AddRequest("zoe@corp", "db-admin", "db1", office, "work"), "lena@corp")
@@ -35,7 +35,7 @@ func TestSamePairFiresWhereADirectoryGroupApproves(t *testing.T) {
 	}
 }
 
-func TestEachRoundNamesTheGroupsThatItDoesNotReview(t *testing.T) {
+func TestAccessReviewReminderListsSSOGroupsItDoesNotCover(t *testing.T) {
 	r := newDirectoryLog(t)
 	r.Now += 45 * day
 	all := r.alerts(policy.EligibilityDue)
@@ -63,7 +63,7 @@ func TestAYearlyReviewListsTheSSOUsersOfTheWholeYear(t *testing.T) {
 	}
 }
 
-func TestARoundCoversSSOUsersFromRules10(t *testing.T) {
+func TestAccessReviewCoversSSOUsers(t *testing.T) {
 	for rules, want := range map[int][]string{
 		9:  {"yann@corp: zoe@corp:", "yann@corp: zoe@corp:", "yann@corp: zoe@corp:"},
 		10: {"yann@corp:open zoe@corp:open", "yann@corp: zoe@corp:remove", "yann@corp:open zoe@corp:remove"},
@@ -103,7 +103,7 @@ func TestARoundCoversSSOUsersFromRules10(t *testing.T) {
 }
 
 // The list must show the removals that brokers enforce, and no others.
-func TestARemovalIsListedUntilARevisionUndoesItFromRules11(t *testing.T) {
+func TestUserRemovedInAccessReviewIsListedUntilARevisionUndoesIt(t *testing.T) {
 	eligible := func(names ...policy.Name) edit {
 		return changeRole("db-admin", func(role *policy.Role) { role.Eligible = names })
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Every entry waits for a review. Those that an announcement describes ring once, and say "drill"; all others ring.
-func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
+func TestOnlyAnnouncedBreakGlassSessionsAreLabelledAsDrill(t *testing.T) {
 	entered := 0
 	enter := func(r *testLog, host statement.HostName, ago statement.Seconds, items ...string) {
 		entered++
@@ -83,7 +83,7 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 	}
 }
 
-func TestNobodyWhoTookPartAcknowledgesADrill(t *testing.T) {
+func TestDrillParticipantsCannotAcknowledgeItsAlert(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.reportReady("db1")
 	r.drill("db1")
@@ -99,7 +99,7 @@ func TestNobodyWhoTookPartAcknowledgesADrill(t *testing.T) {
 }
 
 // The announcer and the custodians work on two hosts, beside a drill that they prolong by announcing other hosts.
-func TestThreatSessionsWithoutADrillsResultAreCritical(t *testing.T) {
+func TestThreat_AnnouncedBreakGlassDrillWithoutAResultRaisesCriticalAlert(t *testing.T) {
 	r := newTestLog(t, nil)
 	for _, host := range []statement.HostName{"db1", "db2"} {
 		r.reportReady(host)

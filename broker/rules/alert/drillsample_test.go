@@ -14,7 +14,7 @@ func (r *testLog) passDrill(hosts ...int) {
 	}
 }
 
-func TestADrillOnThreeHostsIsEnoughFor90Days(t *testing.T) {
+func TestBreakGlassDrillOnThreeHostsIsEnoughFor90Days(t *testing.T) {
 	for name, c := range map[string]struct {
 		hosts, passed, untested int
 		overdue                 bool
@@ -48,7 +48,7 @@ func TestADrillOnThreeHostsIsEnoughFor90Days(t *testing.T) {
 	}
 }
 
-func TestAnOlderHostsDrillDeadlineRaisesNoAlert(t *testing.T) {
+func TestOverdueDrillReportedByHostOfOlderReleaseRaisesNoAlert(t *testing.T) {
 	for rules, want := range map[int]int{8: 1, 9: 0} {
 		r := newTestLog(t, nil).underRules(rules)
 		r.reportReady("db1", "breakglass_drill: drill: break-glass has never been tested on this host")

@@ -21,7 +21,7 @@ func currentVersion(doc *policy.Document) {
 	doc.Expires = monday + 30*day
 }
 
-func TestExpiryRaisesOneAlertBeforeAndOneAfter(t *testing.T) {
+func TestPolicyExpiryRaisesOneAlertBeforeAndOneAfter(t *testing.T) {
 	r := newTestLog(t, currentVersion)
 	r.Now += 20 * day
 	r.reportReady("db1", "policy_expires_soon: policy: policy revision 1 expires")
@@ -44,7 +44,7 @@ func TestExpiryRaisesOneAlertBeforeAndOneAfter(t *testing.T) {
 	r.wantAlerts(t, policy.PolicyExpiry, 3)
 }
 
-func TestOnlyAPlainRenewalRaisesNoAlert(t *testing.T) {
+func TestPolicyRenewalRaisesNoAlertUnlessItChangesMore(t *testing.T) {
 	renew := expiring(monday + 90*day)
 	for name, c := range map[string]struct {
 		happen func(*testLog)
@@ -64,7 +64,7 @@ func TestOnlyAPlainRenewalRaisesNoAlert(t *testing.T) {
 	}
 }
 
-func TestExpiryIsAnnouncedAfterAClockWasAhead(t *testing.T) {
+func TestPolicyExpiryAlertsFireAgainAfterFastClockIsCorrected(t *testing.T) {
 	r := newTestLog(t, currentVersion)
 	r.Now += 365 * day
 	r.reportReady("db1")
@@ -76,7 +76,7 @@ func TestExpiryIsAnnouncedAfterAClockWasAhead(t *testing.T) {
 	}
 }
 
-func TestExpiryIsCriticalInTheLastWeek(t *testing.T) {
+func TestPolicyExpiryAlertIsCriticalInLastWeek(t *testing.T) {
 	for configured, want := range map[policy.Severity][]policy.Severity{
 		"":          {policy.Warning, policy.Critical, policy.Critical},
 		policy.Info: {policy.Info, policy.Info},

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheAlertAboutARemovalSaysIfTheUserIsNotBlocked(t *testing.T) {
+func TestAlertAboutRemovedUserSaysIfTheyAreNotBlocked(t *testing.T) {
 	for _, c := range []struct {
 		rules int
 		lifts []bool // of each earlier block
@@ -28,7 +28,7 @@ func TestTheAlertAboutARemovalSaysIfTheUserIsNotBlocked(t *testing.T) {
 	}
 }
 
-func TestTheAlertAboutABlockSaysIfItMissed(t *testing.T) {
+func TestAlertAboutBlockedSSOUserSaysIfTheSubjectIsNotTheirs(t *testing.T) {
 	for subject, want := range map[string]bool{"id-zoe": false, "mistyped": true} {
 		provider := brokertest.NewProvider(t, "corp")
 		r := newTestLog(t, provider.AddTo).underRules(10)
@@ -56,7 +56,7 @@ func (r *testLog) blockSubject(by, of statement.Person, subject string) {
 		Proof: brokertest.Unsigned(statement.SubjectBlock{Of: of, Issuer: "corp", Subject: subject})})
 }
 
-func TestABlockersBlockOfAnSSOUserIsRoutineUnlessItMissed(t *testing.T) {
+func TestBlockerLeavesNoOpenAlertUnlessItBlocksTheWrongSubject(t *testing.T) {
 	for name, c := range map[string]struct {
 		rules   int
 		by      statement.Person

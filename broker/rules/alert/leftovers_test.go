@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestStandingPrivilegeAlertBeginsWithTheWorst(t *testing.T) {
+func TestStandingPrivilegeAlertListsMostDangerousFirst(t *testing.T) {
 	const rule = "sudo rule: mallory: (ALL) ALL, in /etc/sudoers"
 	r := newTestLog(t, nil)
 	r.report(statement.HostPrivileges, "")
@@ -20,7 +20,7 @@ func TestStandingPrivilegeAlertBeginsWithTheWorst(t *testing.T) {
 	}
 }
 
-func TestResidueAlertAccusesOnlyWhoMayHaveDoneIt(t *testing.T) {
+func TestAlertAboutChangesLeftBehindBlamesOnlyPossibleAuthors(t *testing.T) {
 	const rule = "planted: /etc/sudoers.d/zz: sudo rules, mode 0440"
 	const shown = "added: /etc/sudoers.d/zz: sudo rules, mode 0440"
 	programs := slices.Repeat([]string{"changed: /bin/ls: program, mode 0755"}, 10)
@@ -79,7 +79,7 @@ func (r *testLog) reportPlaybookAnd(grant string, items ...string) {
 
 func concurrentGrantItem(grant string) string { return "beside: " + grant + ": open in the same time" }
 
-func TestExpectedChangesRaiseNoAlertForAnyOpenGrant(t *testing.T) {
+func TestChangesThatOneRoleExpectsRaiseNoAlertForConcurrentGrants(t *testing.T) {
 	r := newTestLog(t, expectsChanges)
 	ansible := r.openOnDB1("alice", "root")
 	used := r.openOnDB1("erin", "db-admin")
@@ -93,7 +93,7 @@ func TestExpectedChangesRaiseNoAlertForAnyOpenGrant(t *testing.T) {
 	r.wantAlerts(t, policy.Residue, 2)
 }
 
-func TestDangerousChangesAreNeverExpected(t *testing.T) {
+func TestDangerousChangesRaiseAlertEvenIfRoleExpectsChanges(t *testing.T) {
 	shown := strings.NewReplacer("planted", "added", "root's hook", "pim-ssh's configuration")
 	for _, item := range []string{
 		secondRoot,
@@ -146,7 +146,7 @@ func TestAChangeThatSeveralUsersMayHaveMadeNamesNoUser(t *testing.T) {
 	}
 }
 
-func TestAnotherGrantDoesNotExcuseARoleThatActsOnChanges(t *testing.T) {
+func TestChangesRaiseAlertForStrictRoleEvenIfConcurrentGrantExpectsThem(t *testing.T) {
 	r := newTestLog(t, func(doc *policy.Document) {
 		expectsChanges(doc)
 		strict := doc.Roles["db-admin"]

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestOnlyTheNewestNetworksAreUsual(t *testing.T) {
+func TestAlertBaselineKeepsOnlyNewestNetworks(t *testing.T) {
 	var b baseline
 	for n := range maxNetworks + 1 {
 		b.addNetwork(fmt.Sprint(n))
@@ -17,7 +17,7 @@ func TestOnlyTheNewestNetworksAreUsual(t *testing.T) {
 	}
 }
 
-func TestRequestsAndPeopleWhoLeftAreForgotten(t *testing.T) {
+func TestAlertRulesForgetOldRequestsAndRemovedUsers(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.deny(1)
 	r.alerts("")
@@ -33,7 +33,7 @@ func TestRequestsAndPeopleWhoLeftAreForgotten(t *testing.T) {
 	}
 }
 
-func TestSomebodyFromADirectoryIsForgottenAfter90Days(t *testing.T) {
+func TestAlertRulesForgetInactiveSSOUserAfter90Days(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.deny(1)
 	r.alerts("")

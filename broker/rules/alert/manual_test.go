@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestReferenceListsEveryRuleWithItsDefaults(t *testing.T) {
+func TestManualListsEveryAlertRuleWithItsDefaults(t *testing.T) {
 	manual, err := os.ReadFile("../../../packaging/doc/reference/alerts.md")
 	if err != nil {
 		t.Fatal(err)

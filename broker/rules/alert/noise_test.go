@@ -19,7 +19,7 @@ func (r *testLog) open(rule policy.AlertRule) []Alert {
 	return slices.DeleteFunc(r.alerts(rule), func(a Alert) bool { return !a.IsOpen() })
 }
 
-func TestAWeekOnCallFromHomeLeavesOneAlert(t *testing.T) {
+func TestWeekOfOnCallRequestsFromHomeLeavesOnlyOneOpenAlert(t *testing.T) {
 	for rules, want := range map[int][2]int{8: {7, 2}, 9: {1, 0}} {
 		r := newLogAtNight(t, func(*policy.Role) {}).underRules(rules)
 		for range 7 {
@@ -34,7 +34,7 @@ func TestAWeekOnCallFromHomeLeavesOneAlert(t *testing.T) {
 	}
 }
 
-func TestARevisionsAlertBeginsWithRootWithoutApproval(t *testing.T) {
+func TestAlertAboutRevisionListsRootAccessWithoutApprovalFirst(t *testing.T) {
 	for rules, want := range map[int]string{8: "the policy expires", 9: "zz-root is granted without approval"} {
 		r := newTestLog(t, nil).underRules(rules)
 		r.revise(func(doc *policy.Document) {

@@ -26,7 +26,7 @@ func newLogAtNight(t *testing.T, change func(*policy.Role)) *testLog {
 	return r
 }
 
-func TestOnCallBot(t *testing.T) {
+func TestApprovalsByOnCallBotDoNotRaiseTheAlertsThatAHumansWould(t *testing.T) {
 	approveAtOnce := func(by statement.Person) func(*testLog) {
 		return func(r *testLog) {
 			for range 25 {
@@ -70,7 +70,7 @@ func TestOnCallBot(t *testing.T) {
 	}
 }
 
-func TestOnCallBotDoesNotMakeTheNightUsual(t *testing.T) {
+func TestNightRequestApprovedByOnCallBotIsNotLearnedAsUsualHours(t *testing.T) {
 	r := newLogAtNight(t, func(*policy.Role) {})
 	r.Open(r.request(office), "pim-ssh-oncall")
 	r.Now += 7 * day
@@ -80,7 +80,7 @@ func TestOnCallBotDoesNotMakeTheNightUsual(t *testing.T) {
 	}
 }
 
-func TestOnCallBotDoesNotHideTheSamePair(t *testing.T) {
+func TestAlwaysHavingSameApproverRaisesAlertEvenIfOnCallBotApprovesToo(t *testing.T) {
 	r := newLogAtNight(t, func(*policy.Role) {})
 	for range 25 {
 		r.Open(r.request(office), "pim-ssh-oncall", "bob")

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOnlyTheSoleAdminAcknowledgesTheirOwnAlertAndItTeachesNothing(t *testing.T) {
+func TestAdminMayAcknowledgeOwnAlertOnlyIfThereIsNoOtherAdmin(t *testing.T) {
 	for name, c := range map[string]struct {
 		groups           []policy.Name
 		auditors         []statement.Person

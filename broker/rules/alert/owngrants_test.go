@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAHostSpeaksOfItsOwnGrantsOnly(t *testing.T) {
+func TestAlertsIgnoreAHostsReportsAboutGrantsThatDoNotCoverIt(t *testing.T) {
 	open := func(r *testLog, g broker.Grant) { r.Open(g, "bob") }
 	for sentence, c := range map[string]struct {
 		before func(*testLog, broker.Grant)
@@ -63,7 +63,7 @@ func TestAHostSpeaksOfItsOwnGrantsOnly(t *testing.T) {
 	}
 }
 
-func TestOneHostsAlertsDisplaceOnlyItsOwn(t *testing.T) {
+func TestAlertFloodFromOneHostDoesNotEvictOtherHostsAlerts(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.report(statement.ResidueFound, "", "a planted file")
 	r.Report("web1", statement.Report{What: statement.ResidueFound, Items: []string{"noise"}})

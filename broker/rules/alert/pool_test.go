@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestScaleInRaisesNoAlert(t *testing.T) {
+func TestHostLeavingAutoscaledPoolRaisesNoAlert(t *testing.T) {
 	r := newTestLog(t, nil)
 	r.Add(&event.HostEnrolled{Host: "db1"}, &event.HostEnrolled{Host: "gone"})
 	r.report(statement.HostReady, statement.Enforcing)
@@ -31,7 +31,7 @@ func TestScaleInRaisesNoAlert(t *testing.T) {
 	}
 }
 
-func TestOnlyAPoolHostThatBrokersMayHaveForgottenMayBeginWithAGap(t *testing.T) {
+func TestMissingReportsOfPoolHostRaiseAlertUnlessItMayBeAReturningHost(t *testing.T) {
 	for name, c := range map[string]struct {
 		age     statement.Seconds // of the machine's first token
 		restore bool

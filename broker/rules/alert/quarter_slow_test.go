@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestEachDangerousChangeLeavesOneMoreAlert(t *testing.T) {
+func TestEachDangerousPolicyChangeLeavesOpenAlert(t *testing.T) {
 	root := func(change func(*policy.Role)) func(*policy.Document) { return changeRole("root", change) }
 	dated := func(who policy.Name) func(*policy.Role) {
 		return func(role *policy.Role) { role.Dated = []policy.Eligibility{{Who: who, Until: monday + 99*day}} }
@@ -54,7 +54,7 @@ func TestEachDangerousChangeLeavesOneMoreAlert(t *testing.T) {
 }
 
 // In each case, erin has root without approval on a sandbox, or from next year, and then gets it on db1 today.
-func TestEachWideningOfRootLeavesOneMoreAlert(t *testing.T) {
+func TestEveryWayToWidenRootAccessWithoutApprovalLeavesAnOpenAlert(t *testing.T) {
 	sandbox := &policy.Selector{Labels: map[string]string{"zone": "sandbox"}}
 	unlimited := changeRole("instant", func(role *policy.Role) { role.Dated = []policy.Eligibility{{Who: "erin", Until: monday + 150*day}} })
 	for name, c := range map[string]struct {

@@ -155,7 +155,7 @@ func (r *testLog) administer(week int) {
 	}
 }
 
-func TestAnOrdinaryQuarterLeavesTwoAlerts(t *testing.T) {
+func TestThreeMonthsOfOrdinaryUseLeaveOnlyTwoOpenAlerts(t *testing.T) {
 	raised := map[int][]string{}
 	for rules, want := range map[int]map[policy.AlertRule]int{
 		8: {policy.PolicyChange: 18, policy.NewNetwork: 21, policy.BreakglassEntry: 1, policy.KeyBlock: 10,
@@ -184,7 +184,7 @@ func addsKey(name statement.Person) func(*policy.Document) {
 	}
 }
 
-func TestMoreTimeForRootWithoutApprovalStaysOpen(t *testing.T) {
+func TestProlongingEligibilityForRootWithoutApprovalLeavesAnOpenAlert(t *testing.T) {
 	until := func(end statement.Time) func(*policy.Document) {
 		return changeRole("instant", func(role *policy.Role) { role.Dated = []policy.Eligibility{{Who: "erin", Until: end}} })
 	}
@@ -208,7 +208,7 @@ func TestMoreTimeForRootWithoutApprovalStaysOpen(t *testing.T) {
 	}
 }
 
-func TestLabellingAHostIntoRootWithoutApprovalStaysOpen(t *testing.T) {
+func TestNewLabelThatGivesRootWithoutApprovalLeavesAnOpenAlert(t *testing.T) {
 	for zone, want := range map[string]int{"sandbox": 1, "other": 0} {
 		r := newQuarter(t, 9)
 		revises(changeRole("instant", func(role *policy.Role) { role.Hosts = policy.Selector{Labels: map[string]string{"zone": "sandbox"}} }))(r)

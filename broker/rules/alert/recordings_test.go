@@ -21,7 +21,7 @@ func (r *testLog) reportRecording(host statement.HostName, grant broker.GrantID,
 		Anchor: &anchor, Why: "the spool is full"})
 }
 
-func TestGapsRaiseOneOpenAlertForAGrant(t *testing.T) {
+func TestRecordingGapsRaiseOneOpenAlertPerGrant(t *testing.T) {
 	r := newTestLog(t, keepRecordings(400))
 	g := r.request(office)
 	r.Open(g, "bob")

@@ -119,7 +119,7 @@ func (r *testLog) reportChanges(host statement.HostName, grant string, items ...
 	r.Report(host, statement.Report{What: statement.ResidueFound, Grant: grant, Items: items})
 }
 
-func TestOneChangeIsOneAlertThatNamesRootFirst(t *testing.T) {
+func TestChangeLeftBehindRaisesOneAlertThatNamesUserWithRootFirst(t *testing.T) {
 	for first := range 4 {
 		r := newTestLog(t, nil).underRules(9)
 		yann := r.openOnDB1("yann", "db-admin")
@@ -144,7 +144,7 @@ func TestOneChangeIsOneAlertThatNamesRootFirst(t *testing.T) {
 	}
 }
 
-func TestAnOpenAlertHidesNoOtherChange(t *testing.T) {
+func TestOpenAlertDoesNotSuppressAlertAboutAnotherChangeLeftBehind(t *testing.T) {
 	for name, next := range map[string]func(r *testLog, zoe, yann string){
 		"one more change": func(r *testLog, zoe, yann string) {
 			r.reportChanges("db1", yann, cronJob, secondRoot, concurrentGrantItem(zoe))
@@ -189,7 +189,7 @@ func TestOneChangeOnManyHostsNotifiesOnceForEachGrant(t *testing.T) {
 	}
 }
 
-func TestARevisionsAlertBeginsWithAnAdminsNewKey(t *testing.T) {
+func TestPolicyChangeAlertListsNewAdminKeyFirst(t *testing.T) {
 	for _, admin := range []statement.Person{"dave", "frank"} {
 		r := newTestLog(t, nil).underRules(9)
 		revises(joins("adam", "engineers"), eligibleForRoot("adam"), addsKey(admin))(r)
@@ -199,7 +199,7 @@ func TestARevisionsAlertBeginsWithAnAdminsNewKey(t *testing.T) {
 	}
 }
 
-func TestSubjectsSurviveARestartAndEndWithTheirAlerts(t *testing.T) {
+func TestAlertIsDeduplicatedAcrossRestartsUntilItIsClosed(t *testing.T) {
 	r := newTestLog(t, nil).underRules(9)
 	r.block("erin")
 	r.alerts("")
@@ -216,7 +216,7 @@ func TestSubjectsSurviveARestartAndEndWithTheirAlerts(t *testing.T) {
 	}
 }
 
-func TestBlocksOfDifferentSubjectsUnderOneNameStayOpen(t *testing.T) {
+func TestBlockingTwoSSOSubjectsWithTheSameNameLeavesTwoAlerts(t *testing.T) {
 	r := newTestLog(t, func(doc *policy.Document) {
 		brokertest.NewProvider(t, "corp").AddTo(doc)
 		erin := doc.People["erin"]
@@ -243,7 +243,7 @@ func TestBlocksOfDifferentSubjectsUnderOneNameStayOpen(t *testing.T) {
 	wantOpen(4)
 }
 
-func TestEachRoleKeepsItsNewestEligibilityReminder(t *testing.T) {
+func TestOnlyNewestAccessReviewReminderOfEachRoleStaysOpen(t *testing.T) {
 	reviewed := func(role *policy.Role) {
 		role.Review = &policy.EligibilityReview{Every: 30 * day, Within: 7 * day, By: []policy.Name{"approvers"}}
 	}

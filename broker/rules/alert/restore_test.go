@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAHostThatARestoreForgotMayBeginWithAGap(t *testing.T) {
+func TestReportGapRaisesNoAlertForHostReenrolledAfterRestore(t *testing.T) {
 	r := newTestLog(t, nil)
 	enrolWithGap := func(host statement.HostName, tokenAt statement.Time) {
 		token := brokertest.Unsigned(statement.HostToken{Head: statement.Head{Created: tokenAt}})

@@ -69,7 +69,7 @@ var rootSettings = []func(*rand.Rand) edit{
 	},
 }
 
-func TestNoRoutineRevisionGivesMoreRootWithoutApproval(t *testing.T) {
+func TestRevisionThatWidensRootAccessWithoutApprovalIsNeverRatedRoutine(t *testing.T) {
 	outcomes := seeded.Run(t, 1000, func(c *seeded.Case) error {
 		var settings []edit
 		for _, choose := range rootSettings {

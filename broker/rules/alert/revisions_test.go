@@ -28,7 +28,7 @@ func newLogWithStewards(t *testing.T, rules int, edits ...edit) *testLog {
 }
 
 // In each case, erin could not get root on db1 without approval before the revision, and can afterwards.
-func TestWiderRootWithoutApprovalStaysOpen(t *testing.T) {
+func TestWideningRootWithoutApprovalLeavesOpenAlert(t *testing.T) {
 	byName := &policy.Selector{Names: []statement.HostName{"sandbox1"}}
 	byLabel := &policy.Selector{Labels: map[string]string{"zone": "sandbox"}}
 	limited := func(e policy.Eligibility) edit {
@@ -68,7 +68,7 @@ func TestWiderRootWithoutApprovalStaysOpen(t *testing.T) {
 	}
 }
 
-func TestTwoStewardsMakeOnlyAnOrdinaryRevisionRoutine(t *testing.T) {
+func TestRevisionByTwoStewardsLeavesOpenAlertOnlyIfSensitive(t *testing.T) {
 	root := func(change func(*policy.Role)) edit { return changeRole("root", change) }
 	dbAdmin := func(change func(*policy.Role)) edit { return changeRole("db-admin", change) }
 	for name, c := range map[string]struct {
@@ -120,7 +120,7 @@ func TestTwoStewardsMakeOnlyAnOrdinaryRevisionRoutine(t *testing.T) {
 	}
 }
 
-func TestARevisionsAlertBeginsWithLessOversight(t *testing.T) {
+func TestPolicyChangeAlertListsWeakenedControlsFirst(t *testing.T) {
 	for want, change := range map[string]edit{
 		"db-admin requires 1 approval":  changeRole("db-admin", func(role *policy.Role) { role.Approvals.Count = 1 }),
 		"db-admin does not require MFA": changeRole("db-admin", func(role *policy.Role) { role.Factors = policy.Factors{} }),
@@ -144,7 +144,7 @@ func TestARevisionsAlertBeginsWithLessOversight(t *testing.T) {
 	}
 }
 
-func TestRemovingTheOtherAdminDelaysClosingOnesOwnAlerts(t *testing.T) {
+func TestAdminWhoRemovesTheOtherAdminMustWaitToCloseOwnAlerts(t *testing.T) {
 	for rules, wantOpen := range map[int]int{9: 0, 10: 2} {
 		r := newTestLog(t, nil).underRules(rules)
 		r.revise(changeRole("root", func(role *policy.Role) { role.Approvals.Count = 1 }))
@@ -168,7 +168,7 @@ func TestRemovingTheOtherAdminDelaysClosingOnesOwnAlerts(t *testing.T) {
 	}
 }
 
-func TestNobodyWaitsUnlessAnAdminWasRemoved(t *testing.T) {
+func TestAdminWhoseMFAWasResetByTheOnlyOtherAdminMayCloseAlertAtOnce(t *testing.T) {
 	r := newTestLog(t, nil).underRules(10) // dave and frank are the only admins
 	r.Add(&event.FactorReset{Person: "dave", Of: "frank", Proof: brokertest.Unsigned(statement.Factor{})})
 	r.revise(addsKey("alice"))
@@ -178,7 +178,7 @@ func TestNobodyWaitsUnlessAnAdminWasRemoved(t *testing.T) {
 	}
 }
 
-func TestABlockedKeyIsNoSecondSteward(t *testing.T) {
+func TestBlockedStewardKeyDoesNotCountAsSecondSignerForAlerts(t *testing.T) {
 	r := newLogWithStewards(t, 10)
 	r.Add(&event.KeysBlocked{Person: "gwen", Of: "gwen",
 		Proof: brokertest.Unsigned(statement.Block{Of: "gwen", Keys: r.Policy.People["gwen"].Keys})})
@@ -188,7 +188,7 @@ func TestABlockedKeyIsNoSecondSteward(t *testing.T) {
 	}
 }
 
-func TestANewSSOIdentityForUnapprovedRootStaysOpen(t *testing.T) {
+func TestChangingSubjectOfUserWhoGetsRootWithoutApprovalLeavesOpenAlert(t *testing.T) {
 	for user, want := range map[statement.Person]int{"sre": 1, "alice": 0} {
 		r := newLogWithStewards(t, 10, withBlocker(t))
 		r.reviseBy(func(doc *policy.Document) {
@@ -202,7 +202,7 @@ func TestANewSSOIdentityForUnapprovedRootStaysOpen(t *testing.T) {
 	}
 }
 
-func TestWiderEmergencyRootAndAnotherAccountStayOpenFromRules11(t *testing.T) {
+func TestWideningEmergencyRootOrChangingItsUsersAccountLeavesOpenAlert(t *testing.T) {
 	sandbox := map[string]string{"zone": "sandbox"}
 	poolKey := signtest.Public(signtest.Ed25519("pool"))
 	pool := func(labels map[string]string) edit {

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestARoleWithoutApprovalRaisesAnAlertOnlyIfThePolicyAsks(t *testing.T) {
+func TestGrantWithoutApprovalRaisesAlertOnlyIfPolicyEnablesThatAlert(t *testing.T) {
 	reviews := func(role statement.RoleName) func(*policy.Document) {
 		return changeRole(role, func(r *policy.Role) {
 			r.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.UnapprovedGrant: policy.DemandReview}
@@ -40,7 +40,7 @@ func TestARoleWithoutApprovalRaisesAnAlertOnlyIfThePolicyAsks(t *testing.T) {
 	}
 }
 
-func TestAJobHasANewNetworkOnlyIfItHasUsualOnes(t *testing.T) {
+func TestCIJobFromNewNetworkRaisesAlertOnlyIfItsNetworksRarelyChange(t *testing.T) {
 	for name, c := range map[string]struct {
 		person           statement.Person
 		networks, alerts int
@@ -107,7 +107,7 @@ func zoeEnrolsAfter(wait statement.Time) func(*testLog) {
 	}
 }
 
-func TestRoutineStepsAreReportedButLeaveNothingToAcknowledge(t *testing.T) {
+func TestRoutineAdminActionsRaiseAlertsThatNeedNoAcknowledgement(t *testing.T) {
 	for name, c := range map[string]struct {
 		rule         policy.AlertRule
 		raised, open int

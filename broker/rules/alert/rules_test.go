@@ -228,7 +228,7 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *testLog) { r.revise(reviewed); r.Now += 7*day - 1 }, "users not yet reviewed: 2"},
 }
 
-func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {
+func TestEachAlertRuleFiresOnItsTriggerButNotOnNearMiss(t *testing.T) {
 	for _, rule := range policy.AlertRules() {
 		t.Run(string(rule), func(t *testing.T) {
 			c := ruleCases[rule]

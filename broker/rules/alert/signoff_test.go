@@ -42,7 +42,7 @@ var isEmergency = changeRole("db-admin", func(role *policy.Role) {
 	role.PlainKey = true
 })
 
-func TestAReviewClosesTheAlertAboutItsEmergency(t *testing.T) {
+func TestReviewOfEmergencyGrantClosesItsAlert(t *testing.T) {
 	for name, c := range map[string]struct {
 		rules  int
 		change edit
@@ -69,7 +69,7 @@ func TestAReviewClosesTheAlertAboutItsEmergency(t *testing.T) {
 	}
 }
 
-func TestAReviewClosesWhatAHostFoundOnlyIfThatAskedForTheReview(t *testing.T) {
+func TestReviewClosesAlertAboutChangesLeftBehindOnlyIfAlertRequiredIt(t *testing.T) {
 	for action, want := range map[policy.AlertAction]map[policy.AlertRule]int{
 		"": {policy.Residue: 1}, policy.EndGrant: {policy.Residue: 1}, policy.DemandReview: {},
 	} {
@@ -113,7 +113,7 @@ func TestAReviewDoesNotCloseAnAlertAboutTheReviewer(t *testing.T) {
 	}
 }
 
-func TestADrillsAlertClosesWithItsLastReview(t *testing.T) {
+func TestAlertAboutDrillClosesWhenItsLastSessionIsReviewed(t *testing.T) {
 	for _, c := range []struct {
 		first, last statement.Person // dave announced the drill
 		open        int
@@ -131,7 +131,7 @@ func TestADrillsAlertClosesWithItsLastReview(t *testing.T) {
 	}
 }
 
-func TestOnlyItsReviewClosesTheAlertAboutASession(t *testing.T) {
+func TestBreakGlassAlertClosesOnlyWhenThatSessionIsReviewed(t *testing.T) {
 	for name, enter := range map[string]func(*testLog){
 		"unannounced": func(r *testLog) { r.session("db1", statement.HostEntered, "e-1") },
 		"a false drill": func(r *testLog) {
@@ -166,7 +166,7 @@ func TestAReviewDoesNotCloseTheAlertAboutAnotherSessionWithTheSameID(t *testing.
 	}
 }
 
-func TestInformationalAlertsAreRoutine(t *testing.T) {
+func TestInfoAlertsNeedNoAcknowledgementByDefault(t *testing.T) {
 	for _, c := range []struct {
 		rules    int
 		severity policy.Severity

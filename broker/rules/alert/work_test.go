@@ -19,7 +19,7 @@ func allocationsOf(do func()) uint64 {
 }
 
 // The policy has so many ECDSA keys that parsing it outweighs the alert rules.
-func TestDetectorParsesEachRevisionOnce(t *testing.T) {
+func TestAlertRulesParseEachRevisionOnce(t *testing.T) {
 	r := newTestLog(t, func(doc *policy.Document) {
 		entry := doc.People["alice"]
 		for i := range 500 {

@@ -81,7 +81,7 @@ func TestOnlyOneEncodingOfAnEventIsAccepted(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatALaterReleaseWritesIsAnUnknownVersion(t *testing.T) {
+func TestUnknownVersionErrorIsOnlyForEventsFromNewerRelease(t *testing.T) {
 	raised := string(goldenLeaves(t)["RulesRaised"])
 	rules := regexp.MustCompile(`"rules":\d+`)
 	for leaf, later := range map[string]bool{

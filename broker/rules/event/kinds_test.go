@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestEveryTypeOfEventIsListed(t *testing.T) {
+func TestEveryDeclaredEventTypeIsRegisteredOnce(t *testing.T) {
 	// An event embeds Header first, or has the fields of another event.
 	declaration := regexp.MustCompile(`(?m)^type (\w+) (?:struct \{\s+)?(\w+)`)
 	files, _ := filepath.Glob("*.go")
@@ -42,7 +42,7 @@ func TestEveryTypeOfEventIsListed(t *testing.T) {
 }
 
 // Field finds nothing if the name or the type differs, and the compiler cannot tell.
-func TestCommonFieldsHaveTheirNamesAndTypes(t *testing.T) {
+func TestCommonEventFieldsHaveConsistentNamesAndTypes(t *testing.T) {
 	common := map[string][]string{
 		"statement.Person":      {"Person", "Of"},
 		"statement.HostName":    {"Host"},
@@ -76,7 +76,7 @@ func TestCommonFieldsHaveTheirNamesAndTypes(t *testing.T) {
 	}
 }
 
-func TestNilHasNoFields(t *testing.T) {
+func TestFieldAccessorsReturnZeroForNilEvent(t *testing.T) {
 	_, isSigned := ProofOf(nil)
 	if isSigned || HasPolicy(nil) || Field[statement.Person](nil, "Person") != "" {
 		t.Error("found a field")

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestVerifyAheadKeepsTheOrderAndVerifiesOnlyWhatIsNeeded(t *testing.T) {
+func TestBackgroundVerificationKeepsOrderAndSkipsUnneededEvents(t *testing.T) {
 	d := brokertest.New(t, nil)
 	key := brokertest.Key(t)
 	var events []event.Event
@@ -32,7 +32,7 @@ func TestVerifyAheadKeepsTheOrderAndVerifiesOnlyWhatIsNeeded(t *testing.T) {
 	}
 }
 
-func TestVerifyAheadStopsReadingSoonAfterItsCaller(t *testing.T) {
+func TestBackgroundVerificationStopsReadingSoonAfterCallerStops(t *testing.T) {
 	const total = 10_000
 	read := 0
 	events := func(yield func(event.Event) bool) {

@@ -40,7 +40,7 @@ func (dep *deployment) is(admin statement.Admin, who Signer) bool {
 	return dep.state.ChainFor(who, dep.now).Current().Is(admin, who.Person)
 }
 
-func TestEveryOperatorsStatementNeedsAnOpenWindow(t *testing.T) {
+func TestOperatorActionsRequireActiveOperatorGrant(t *testing.T) {
 	dep := newAdminRoles(t, listBrokers(t, "b1", "b2"), func(doc *policy.Document) {
 		doc.Archive = &policy.Archive{At: "/srv/archive", Keep: 3600}
 	})
@@ -75,7 +75,7 @@ func TestEveryOperatorsStatementNeedsAnOpenWindow(t *testing.T) {
 	}
 }
 
-func TestAnAdminWindowEndsLikeAnyOther(t *testing.T) {
+func TestAdminGrantEndsOnExpiryOrPolicyChangeLikeOtherGrants(t *testing.T) {
 	frank := Signer{Person: "frank"}
 	for name, end := range map[string]func(*deployment, statement.Proof){
 		"by time, before any tick": func(dep *deployment, _ statement.Proof) { dep.now += 1800 },
@@ -107,7 +107,7 @@ func TestAnAdminWindowEndsLikeAnyOther(t *testing.T) {
 	}
 }
 
-func TestAScheduledAdminWindowAndItsExtension(t *testing.T) {
+func TestScheduledAdminGrantAppliesFromItsStartUntilItsExtensionEnds(t *testing.T) {
 	dep := newAdminRoles(t)
 	frank := Signer{Person: "frank"}
 	start := dep.now + 600
@@ -130,7 +130,7 @@ func TestAScheduledAdminWindowAndItsExtension(t *testing.T) {
 	}
 }
 
-func TestAPreapprovedAdminStillRequestsAWindow(t *testing.T) {
+func TestPreapprovedAdminMustStillRequestRole(t *testing.T) {
 	dep := newAdminRoles(t, changeRole("auditor", func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "mallory"}} }))
 	if dep.is(statement.Auditor, Signer{Person: "mallory"}) {
 		t.Error("mallory is an auditor without a request")
@@ -141,7 +141,7 @@ func TestAPreapprovedAdminStillRequestsAWindow(t *testing.T) {
 	}
 }
 
-func TestBlockingAndRevokingNeverWaitForTheOperatorRole(t *testing.T) {
+func TestEligibleOperatorCanBlockAndRevokeWithoutActiveGrant(t *testing.T) {
 	dep := newAdminRoles(t)
 	p := dep.openGrant()
 	dep.refuseWith("grant-missing", dep.signEnd("frank", statement.Revoke, p))
@@ -157,7 +157,7 @@ func TestBlockingAndRevokingNeverWaitForTheOperatorRole(t *testing.T) {
 	}
 }
 
-func TestAHostEnrolsOnlyInsideItsOperatorsWindowAndVerifiesAfterwards(t *testing.T) {
+func TestHostEnrolsOnlyDuringOperatorGrantAndStaysValidAfterIt(t *testing.T) {
 	dep := newAdminRoles(t)
 	p := dep.openWindow("erin", statement.Operator)
 	enrolment := dep.signEnrolmentWith("db3", "db3", dep.signToken("db3", "db", "erin"))
@@ -180,7 +180,7 @@ func TestAHostEnrolsOnlyInsideItsOperatorsWindowAndVerifiesAfterwards(t *testing
 }
 
 // Brokers can show a host any dossier, and sign any certificate.
-func TestThreatAnAdminGrantOpensNoHost(t *testing.T) {
+func TestThreat_AdminGrantGivesNoHostAccess(t *testing.T) {
 	dep := newAdminRoles(t)
 	p := dep.openWindow("erin", statement.Operator)
 	r := dep.requestOf(p)
@@ -204,7 +204,7 @@ func TestThreatAnAdminGrantOpensNoHost(t *testing.T) {
 	}
 }
 
-func TestThreatAnotherSignInJoinsNoAuditorsWindow(t *testing.T) {
+func TestThreat_SSOLoginWithOtherKeyCannotUseAuditorGrant(t *testing.T) {
 	dep := newDirectory(t, nil)
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		brokertest.WithAdminRoles(doc)
@@ -224,7 +224,7 @@ func TestThreatAnotherSignInJoinsNoAuditorsWindow(t *testing.T) {
 	}
 }
 
-func TestARequestForAnAdminRoleLeavesNoEventUnderRules6(t *testing.T) {
+func TestAdminRoleRequestIsRefusedAndNotLoggedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 6)
 	if d, err := dep.file(dep.signAdminRequest("erin", statement.Operator)); broker.KindOf(err) != broker.Invalid || len(d.Events) > 0 {
 		t.Errorf("%v, %v", kinds(d.Events), err)

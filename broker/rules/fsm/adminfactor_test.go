@@ -33,7 +33,7 @@ func (dep *deployment) signAgain(revision statement.Proof, signer ssh.Signer) st
 	return p
 }
 
-func TestThreatAdminsNeedTheirSecurityKeyAtBrokers(t *testing.T) {
+func TestThreat_BrokersRequireSecurityKeyForAdminActions(t *testing.T) {
 	for name, draft := range map[string]func(*deployment) statement.Proof{
 		"a host's removal": func(dep *deployment) statement.Proof { return dep.signRemoval("dave", "db1") },
 		"a restore":        func(dep *deployment) statement.Proof { return dep.signRestore("dave", nil) },

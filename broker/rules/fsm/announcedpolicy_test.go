@@ -48,7 +48,7 @@ func (dep *deployment) signRevisionByCustodians(custodians ...string) statement.
 	}), custodians...)
 }
 
-func TestACustodiansRevisionIsAnnouncedAndThenAdopted(t *testing.T) {
+func TestCustodianRevisionIsAnnouncedAndAdoptedAfterDelay(t *testing.T) {
 	dep := newDeploymentWithCustodians(t)
 	live := dep.openGrant()
 	rescue := dep.signRevisionByCustodians("c1", "c3")
@@ -104,7 +104,7 @@ func TestACustodiansRevisionEndsGrantsThatItDoesNotAllow(t *testing.T) {
 	}
 }
 
-func TestAStewardsRevisionReplacesAnAnnouncedOne(t *testing.T) {
+func TestStewardRevisionCancelsPendingCustodianRevision(t *testing.T) {
 	dep := newDeploymentWithCustodians(t)
 	rescue := dep.signRevisionByCustodians("c1", "c2")
 	dep.accept(rescue)
@@ -127,7 +127,7 @@ func TestAStewardsRevisionReplacesAnAnnouncedOne(t *testing.T) {
 }
 
 // Lost steward keys that turn up later stop nothing.
-func TestThreatLostStewardKeysForkNothing(t *testing.T) {
+func TestThreat_LostStewardKeysCannotForkPolicyAfterCustodianRecovery(t *testing.T) {
 	dep := newDeploymentWithCustodians(t)
 	late := dep.signRevision(func(doc *policy.Document) { doc.Operators = []statement.Person{"mallory"} })
 	dep.accept(dep.signRevisionByCustodians("c1", "c2"))
@@ -142,7 +142,7 @@ func TestThreatLostStewardKeysForkNothing(t *testing.T) {
 	dep.accept(dep.signApproval("bob", p))
 }
 
-func TestOnlyOneRevisionIsAnnounced(t *testing.T) {
+func TestOnlyOneCustodianRevisionCanBePendingAtOnce(t *testing.T) {
 	dep := newDeploymentWithCustodians(t)
 	other := signPolicy(t, dep.draftRevision(func(doc *policy.Document) {
 		doc.Stewards.People = []statement.Person{"mallory"}
@@ -159,7 +159,7 @@ func TestOnlyOneRevisionIsAnnounced(t *testing.T) {
 }
 
 // Such a revision is not announced.
-func TestThreatACustodiansRevisionWithoutAVoterIsRefused(t *testing.T) {
+func TestThreat_CustodianRevisionWithoutVotingBrokerIsRefused(t *testing.T) {
 	dep := newDeploymentWithCustodians(t)
 	elsewhere := func(doc *policy.Document) {
 		doc.Brokers = map[statement.BrokerName]policy.Broker{
@@ -178,7 +178,7 @@ func TestThreatACustodiansRevisionWithoutAVoterIsRefused(t *testing.T) {
 }
 
 // A restore sets the time anew, so the custodians file their revision again.
-func TestARestoreDropsTheAnnouncedPolicy(t *testing.T) {
+func TestRestoreDiscardsPendingCustodianRevision(t *testing.T) {
 	dep := newDeploymentWithCustodians(t)
 	rescue := dep.signRevisionByCustodians("c1", "c2")
 	dep.accept(rescue)
@@ -195,7 +195,7 @@ func TestARestoreDropsTheAnnouncedPolicy(t *testing.T) {
 }
 
 // Where the policy has custodians, an operator's key alone cannot take the cluster back to an old record.
-func TestThreatARestoreNeedsCustodians(t *testing.T) {
+func TestThreat_ARestoreNeedsCustodians(t *testing.T) {
 	for what, test := range map[string]struct {
 		signers []string
 		taken   bool
@@ -241,7 +241,7 @@ func encodedState(t tester, s *State) []byte {
 }
 
 // A deployment may be founded on a chain in which custodians once replaced the stewards. Their delay is over.
-func TestAFoundingChainIsAdoptedAtOnce(t *testing.T) {
+func TestNewDeploymentAdoptsEarlierRevisionsByCustodiansWithoutDelay(t *testing.T) {
 	old := newDeploymentWithCustodians(t)
 	old.accept(old.signRevisionByCustodians("c1", "c2"))
 	old.now += 3600

@@ -31,7 +31,7 @@ func addArchive(dep *deployment) {
 	dep.accept(dep.signArchive("dave", statement.ArchiveStep, dep.now-3600))
 }
 
-func TestOnlyAnOperatorArchivesWhatThePolicyLetsGo(t *testing.T) {
+func TestArchivingRequiresAnOperatorAndEventsOlderThanTheRetention(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	old := dep.now - 3600
 	if d, err := dep.file(dep.signArchive("dave", 256, old)); broker.KindOf(err) != broker.Invalid || len(d.Events) > 0 {
@@ -56,7 +56,7 @@ func TestOnlyAnOperatorArchivesWhatThePolicyLetsGo(t *testing.T) {
 	}
 }
 
-func TestABatchIsOneEventUnderOneNumberFromRules6On(t *testing.T) {
+func TestBatchOfHostReportsIsLoggedAsOneEvent(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	ran := statement.Routine{What: statement.CommandRan, Service: "sudo", Account: "root", At: dep.now, Command: "/bin/true"}
 	batch := statement.Report{What: statement.ReportsBatched, Service: "pim-hostd",
@@ -78,7 +78,7 @@ func keepEvents(keep statement.Seconds) func(*policy.Document) {
 	}
 }
 
-func TestEveryWayToKeepEventsForLessTimeWaitsAWeek(t *testing.T) {
+func TestShorterAuditLogRetentionAlwaysTakesEffectAfterOneWeek(t *testing.T) {
 	const week = policy.ShorterKeepDelay
 	noArchive := func(doc *policy.Document) { doc.Archive = nil }
 	for name, revisions := range map[string][]func(*policy.Document){
@@ -107,7 +107,7 @@ func TestEveryWayToKeepEventsForLessTimeWaitsAWeek(t *testing.T) {
 	}
 }
 
-func TestTheEarlierKeepAppliesWhileAShorterOneWaits(t *testing.T) {
+func TestOldRetentionAppliesUntilShorterOneTakesEffect(t *testing.T) {
 	dep := newDeploymentUnder(t, 6)
 	dep.fillBundle()
 	dep.accept(dep.signRevision(keepEvents(3600))) // at once, under these rules
@@ -124,7 +124,7 @@ func TestTheEarlierKeepAppliesWhileAShorterOneWaits(t *testing.T) {
 	dep.refuseWith("archive-too-young", dep.signArchive("dave", statement.ArchiveStep, dep.now-3600))
 }
 
-func TestAClockThatWasAheadDelaysAShorterKeepByAWeekFromTheRestore(t *testing.T) {
+func TestRestoreThatSetsClockBackRestartsTheWaitForShorterRetention(t *testing.T) {
 	dep := newDeployment(t)
 	dep.fillBundle()
 	right := dep.now

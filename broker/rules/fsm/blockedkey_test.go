@@ -22,7 +22,7 @@ func addBlocks(dep *deployment) {
 }
 
 // A broker of release 0.1.0 would stop at a command that it does not know.
-func TestBlocksNeedRules5(t *testing.T) {
+func TestBlockingKeysIsRefusedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 4)
 	before := len(dep.events)
 	refuseBecause(t, dep, broker.Invalid, dep.signBlock("dave", "alice", false), "rules version 5")
@@ -67,7 +67,7 @@ func TestFormerKeysCanBeBlocked(t *testing.T) {
 	}
 }
 
-func TestBlockedKeysSignNothing(t *testing.T) {
+func TestMessagesSignedByBlockedKeysAreRefused(t *testing.T) {
 	dep := newDeploymentUnder(t, event.Rules)
 	granted := dep.openGrant()
 	pending := dep.signRequest("alice", "root", "db1")

@@ -18,7 +18,7 @@ func (dep *deployment) signSubjectBlock(by, of statement.Person, subject string,
 	return dep.sign(b, key(string(by)))
 }
 
-func TestABlockEndsWhatASubjectAskedForUnderAnyName(t *testing.T) {
+func TestBlockingSSOSubjectEndsItsRequestsAndGrantsUnderAnyName(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
 	successor := dep.logInAs("zoe@corp", "id-another", "another", "dba")
@@ -47,7 +47,7 @@ func TestABlockEndsWhatASubjectAskedForUnderAnyName(t *testing.T) {
 	}
 }
 
-func TestABlockTakesASubjectsApprovalsAway(t *testing.T) {
+func TestBlockingSSOSubjectInvalidatesItsApprovals(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
 	granted := dep.grantOps(zoe.requests())
@@ -69,7 +69,7 @@ func TestABlockTakesASubjectsApprovalsAway(t *testing.T) {
 	}
 }
 
-func TestABlockOfAMachineStopsAllItsJobs(t *testing.T) {
+func TestBlockingWorkloadIdentityStopsAllItsJobs(t *testing.T) {
 	for name, subject := range map[string]string{"by its name": "", "by its jobs' subject": "repo:42"} {
 		dep := newDirectory(t, nil)
 		granted := dep.grantOps(dep.startJob("job 1").requests())
@@ -81,7 +81,7 @@ func TestABlockOfAMachineStopsAllItsJobs(t *testing.T) {
 	}
 }
 
-func TestWhoBlocksAndUnblocksASubject(t *testing.T) {
+func TestBlockingSSOSubjectNeedsOperatorAndUnblockingNeedsSteward(t *testing.T) {
 	dep := newDirectory(t, nil)
 	dep.refuseWith("subject-block-not-operator", dep.signSubjectBlock("bob", "zoe@corp", "id-zoe", false))
 	dep.refuseWith("machine-missing", dep.signSubjectBlock("dave", "alice", "", false))
@@ -101,7 +101,7 @@ func TestWhoBlocksAndUnblocksASubject(t *testing.T) {
 	}
 }
 
-func TestABlockedMachineEnrolsNoHost(t *testing.T) {
+func TestBlockedWorkloadIdentityCannotEnrolHosts(t *testing.T) {
 	dep, cloud := newCloudPool(t)
 	enrolment := func() statement.Proof {
 		return dep.signEnrolmentWith("web-i-1", "i-1", dep.sign(dep.draftCloudToken(cloud, nil), key("vm")))

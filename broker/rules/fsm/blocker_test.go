@@ -39,7 +39,7 @@ func TestABlockerEndsTheGrantsOfLeavers(t *testing.T) {
 }
 
 // A directory sync that disables the admins: https://github.com/grokability/snipe-it/issues/6480
-func TestThreatABlockerCannotLockOutTheAdmins(t *testing.T) {
+func TestThreat_ABlockerCannotLockOutTheAdmins(t *testing.T) {
 	dep := newBlocker(t)
 	for _, admin := range []statement.Person{"dave", "gwen"} {
 		dep.refuseWith("blocker-protected", dep.signBlock("mallory", admin, false))
@@ -68,7 +68,7 @@ func TestThreatABlockerCannotLockOutTheAdmins(t *testing.T) {
 	dep.openGrant()
 }
 
-func TestABlockerIsLimitedAndRepeatsAreFree(t *testing.T) {
+func TestRepeatedBlocksDoNotCountTowardBlockersHourlyLimit(t *testing.T) {
 	dep := newBlocker(t)
 	leaver := func(by statement.Person, n int) statement.Proof {
 		return dep.signSubjectBlock(by, "same-label@corp", fmt.Sprint("id-", n), false)
@@ -96,7 +96,7 @@ func TestABlockerIsLimitedAndRepeatsAreFree(t *testing.T) {
 }
 
 // The golden history has every kind of event, and so every kind of message that brokers take.
-func TestThreatABlockerCanSignNothingButBlocks(t *testing.T) {
+func TestThreat_ABlockerCanSignNothingButBlocks(t *testing.T) {
 	dep := newBlocker(t)
 	tried := map[statement.Kind]bool{}
 	for _, e := range everyKind(t).events {

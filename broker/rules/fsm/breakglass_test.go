@@ -55,7 +55,7 @@ func addBreakglassSessions(_ *testing.T, dep *deployment) {
 	dep.accept(dep.signReport("db1", statement.Report{What: statement.HostDrilled, Service: "pim-hostd"}))
 }
 
-func TestAnEntryStaysOpenUntilSomebodyReviewedIt(t *testing.T) {
+func TestBreakGlassSessionStaysListedUntilAdminReviewsIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		person statement.Person
 		over   bool
@@ -91,7 +91,7 @@ func TestAnEntryStaysOpenUntilSomebodyReviewedIt(t *testing.T) {
 	}
 }
 
-func TestACustodianWhoEnteredDoesNotReviewIt(t *testing.T) {
+func TestCustodianCannotReviewOwnBreakGlassSession(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.signReport("db1", breakglassReport("e-1", "c1", "dave"))
 	dep.accept(p)
@@ -101,7 +101,7 @@ func TestACustodianWhoEnteredDoesNotReviewIt(t *testing.T) {
 }
 
 // A host that died, or whose agent did, reports no end.
-func TestAnEntryWithoutAnEndCanBeReviewedADayLater(t *testing.T) {
+func TestBreakGlassSessionWithoutEndCanBeReviewedAfterOneDay(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.signReport("db1", breakglassReport("e-1", "c1", "c2"))
 	dep.accept(p)
@@ -112,7 +112,7 @@ func TestAnEntryWithoutAnEndCanBeReviewedADayLater(t *testing.T) {
 }
 
 // The policy allows sessions of two days, so the review has to wait that long.
-func TestAnEntryIsNotReviewedWhileItCanLast(t *testing.T) {
+func TestBreakGlassSessionCannotBeReviewedWhileItMayStillRun(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		addCustodians(doc)
@@ -126,7 +126,7 @@ func TestAnEntryIsNotReviewedWhileItCanLast(t *testing.T) {
 	dep.accept(dep.signBreakglassReview("frank", p))
 }
 
-func TestAGapInAHostsEntriesIsReviewedAtOnce(t *testing.T) {
+func TestGapInBreakGlassReportsCanBeReviewedImmediately(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.signReport("db1", gapReport("e-4"))
 	dep.accept(p)
@@ -134,7 +134,7 @@ func TestAGapInAHostsEntriesIsReviewedAtOnce(t *testing.T) {
 }
 
 // The entries of a removed host still wait for a review. The next machine with that name has its own.
-func TestEntriesOutliveTheirHost(t *testing.T) {
+func TestBreakGlassSessionsStillAwaitReviewAfterHostRemoval(t *testing.T) {
 	dep := newFourBrokers(t)
 	first := dep.signReport("db1", breakglassReport("e-1", "c1", "c2"))
 	dep.accept(first)
@@ -161,7 +161,7 @@ func TestEntriesOutliveTheirHost(t *testing.T) {
 }
 
 // A compromised host can report a thousand entries. A broker keeps a limited number and counts the rest.
-func TestThreatOneHostsEntriesStayBounded(t *testing.T) {
+func TestThreat_StoredBreakGlassSessionsPerHostAreBounded(t *testing.T) {
 	dep := newFourBrokers(t)
 	for i := range MaxBreakglassSessions + 7 {
 		dep.accept(dep.signReport("db1", breakglassReport(fmt.Sprintf("e-%d", i+1), "c1", "c2")))
@@ -175,7 +175,7 @@ func TestThreatOneHostsEntriesStayBounded(t *testing.T) {
 	}
 }
 
-func TestASnapshotHasTheEntries(t *testing.T) {
+func TestSnapshotIncludesBreakGlassSessions(t *testing.T) {
 	dep := newFourBrokers(t)
 	addBreakglassSessions(t, dep)
 	restored := dep.fromSnapshot()

@@ -16,7 +16,7 @@ func (dep *deployment) signRequestFor(d statement.Seconds) statement.Proof {
 	return dep.signRequestWith(func(r *statement.Request) { r.Duration = d })
 }
 
-func TestABudgetLimitsTheTimeOfAllGrants(t *testing.T) {
+func TestRoleCanLimitTheTotalDurationOfAUsersGrants(t *testing.T) {
 	dep := newDeploymentWith(t, budget(2*3600, statement.Day))
 	first := dep.signRequestFor(3600)
 	dep.fileAndApprove(first, "bob")
@@ -45,7 +45,7 @@ func TestABudgetLimitsTheTimeOfAllGrants(t *testing.T) {
 }
 
 // Of two requests that each fit into the budget, only one is granted.
-func TestABudgetIsCheckedAgainWhenAGrantOpens(t *testing.T) {
+func TestRolesTimeLimitIsCheckedAgainWhenRequestIsGranted(t *testing.T) {
 	dep := newDeploymentWith(t, budget(3600, statement.Day))
 	one := dep.signRequestFor(3600)
 	other := dep.signRequestWith(func(r *statement.Request) {
@@ -67,7 +67,7 @@ func TestABudgetIsCheckedAgainWhenAGrantOpens(t *testing.T) {
 }
 
 // One policy completes the quorum of two requests that each fit into the budget.
-func TestAPolicyOpensNoMoreThanTheBudgetAllows(t *testing.T) {
+func TestRequestsGrantedByAPolicyChangeStayWithinRolesTotalTimeLimit(t *testing.T) {
 	dep := newDeploymentWith(t, func(doc *policy.Document, r *policy.Role) {
 		budget(3600, statement.Day)(doc, r)
 		r.Approvals.Count = 2

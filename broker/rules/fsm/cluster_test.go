@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestARemovedBrokerNeverReturns(t *testing.T) {
+func TestRemovedBrokerCannotRejoinCluster(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.wantMemberships(map[string]Membership{"b1": Listed, "b2": Listed, "b2/x": Listed, "b9/x": Unlisted})
 	dep.accept(dep.signBrokerAdded("dave", "b2", disk("x"), true))
@@ -40,7 +40,7 @@ func TestARemovedBrokerNeverReturns(t *testing.T) {
 }
 
 // For example: a removed or wiped broker returns, a former operator signs, a disk was used before.
-func TestRefusedClusterStatements(t *testing.T) {
+func TestUnauthorizedOrConflictingClusterChangesAreRefused(t *testing.T) {
 	cases := map[string]struct {
 		kind broker.Kind
 		make func(dep *deployment) statement.Proof
@@ -143,7 +143,7 @@ func TestRefusedClusterStatements(t *testing.T) {
 }
 
 // A compromised leader gains nothing when it replays or withholds cluster statements.
-func TestAReplayedClusterStatementChangesNothing(t *testing.T) {
+func TestReplayedClusterChangeHasNoEffect(t *testing.T) {
 	dep := newFourBrokers(t)
 	added := dep.signBrokerAdded("dave", "b2", disk("x"), false)
 	first := dep.accept(added)
@@ -200,7 +200,7 @@ func TestTheClusterCanChangeUnderAnExpiredOrForkedPolicy(t *testing.T) {
 	dep.accept(dep.signBrokerRemoved("dave", "b2", disk("x")))
 }
 
-func TestABrokerThatThePolicyDropsNeverReturns(t *testing.T) {
+func TestBrokerRemovedFromPolicyStaysOutOfClusterEvenIfListedAgain(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.accept(dep.signBrokerAdded("dave", "b2", disk("x"), false))
 	dep.accept(dep.signBrokerAdded("dave", "b3", disk("y"), true))
@@ -220,7 +220,7 @@ func TestABrokerThatThePolicyDropsNeverReturns(t *testing.T) {
 }
 
 // The state knows the founding brokers even when the policy lists more brokers at once.
-func TestTheFirstEventNamesTheFoundingPolicy(t *testing.T) {
+func TestFirstEventDeterminesInitialClusterMembers(t *testing.T) {
 	for name, c := range map[string]struct {
 		founding uint64
 		listed   [][]statement.BrokerName // by the revisions after the first
@@ -254,7 +254,7 @@ func TestTheFirstEventNamesTheFoundingPolicy(t *testing.T) {
 	}
 }
 
-func TestAChangedClusterInASnapshotIsRefused(t *testing.T) {
+func TestSnapshotWithInvalidClusterStateIsRefused(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.accept(dep.signBrokerAdded("dave", "b2", disk("x"), false))
 	dep.accept(dep.signBrokerAdded("dave", "b3", disk("y"), false))

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestTheHintOfASpentBudget(t *testing.T) {
+func TestErrorSuggestsRolesCommandWhenUserHasUsedUpRolesTotalTime(t *testing.T) {
 	dep := newDeploymentWith(t, budget(3600, statement.Day))
 	dep.fileAndApprove(dep.signRequestFor(3600), "bob")
 	if refusal := dep.refuse(broker.Denied, dep.signRequestFor(1)); refusal.Hint != "pim-ssh roles" {
@@ -33,7 +33,7 @@ func (dep *deployment) signApprovalWithCode(person statement.Person, request sta
 }
 
 // The approver can approve again with a code.
-func TestAnApprovalWithoutACodeDoesNotCountOnceTheRoleWantsOne(t *testing.T) {
+func TestApprovalWithoutTOTPBecomesInvalidOnceRoleRequiresIt(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) { r.Approvals.Count = 2 })
 	p := dep.signRequest("alice", "db-admin", "db1")
 	dep.accept(p)
@@ -68,7 +68,7 @@ func TestAnApprovalWithoutACodeDoesNotCountOnceTheRoleWantsOne(t *testing.T) {
 }
 
 // A grant that was opened for later is checked again at its start, codes included.
-func TestAScheduledGrantNeedsTheCodesThatItsRoleDemandsAtItsStart(t *testing.T) {
+func TestScheduledGrantIsRevokedAtStartIfRoleNowRequiresTOTP(t *testing.T) {
 	dep := newDeploymentWith(t, func(*policy.Document, *policy.Role) {})
 	p := dep.signRequestWith(func(r *statement.Request) { r.At = dep.now.Add(600) })
 	dep.fileAndApprove(p, "bob")
@@ -146,7 +146,7 @@ func TestAScheduledStartMustBeWithinTheRolesHours(t *testing.T) {
 }
 
 // The result of a check with the old seed says nothing about the new one.
-func TestThreatACodeOfAnOldSeedDoesNotServeAfterTheNewOneCame(t *testing.T) {
+func TestThreat_CodeFromOldTOTPSecretIsRefusedAfterReplacement(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
 		r.Factors = policy.Factors{Ask: policy.TOTP}
 	})
@@ -170,7 +170,7 @@ func TestThreatACodeOfAnOldSeedDoesNotServeAfterTheNewOneCame(t *testing.T) {
 }
 
 // A wrong code of the old seed does not count as a guess at the new one.
-func TestWrongCodesOfAnOldSeedLockNobodyOut(t *testing.T) {
+func TestWrongCodesForOldTOTPSecretDoNotCauseLockout(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
 		r.Factors = policy.Factors{Ask: policy.TOTP}
 	})
@@ -190,7 +190,7 @@ func TestWrongCodesOfAnOldSeedLockNobodyOut(t *testing.T) {
 }
 
 // The first code of a new seed must have been checked with that seed.
-func TestThreatANewSeedNeedsItsOwnCode(t *testing.T) {
+func TestThreat_NewTOTPSecretMustBeConfirmedWithItsOwnCode(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
 		r.Factors = policy.Factors{Ask: policy.TOTP}
 	})
@@ -201,7 +201,7 @@ func TestThreatANewSeedNeedsItsOwnCode(t *testing.T) {
 }
 
 // An active person needs no security key for a request, and from documents of version 3 on none to certify another key.
-func TestAnActivePersonCertifiesAKeyWithoutASecurityKey(t *testing.T) {
+func TestPreapprovedUserGetsCertificateWithoutSecurityKey(t *testing.T) {
 	active := func(doc *policy.Document, r *policy.Role) {
 		r.Factors = policy.Factors{Ask: policy.SecurityKey}
 		r.Active = []policy.Eligibility{{Who: "alice"}}
@@ -227,7 +227,7 @@ func TestAnActivePersonCertifiesAKeyWithoutASecurityKey(t *testing.T) {
 
 // An active person requests without a code. A scheduled grant does not start without one when the person is no longer
 // active.
-func TestThreatARequestWithoutACodeEndsWithTheActiveAssignment(t *testing.T) {
+func TestThreat_ScheduledGrantThatSkippedTOTPEndsIfUserLosesPreapproval(t *testing.T) {
 	for name, stays := range map[string]bool{"active still": true, "active no more": false} {
 		t.Run(name, func(t *testing.T) {
 			dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {

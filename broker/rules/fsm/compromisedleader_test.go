@@ -12,7 +12,7 @@ import (
 )
 
 // Honest brokers run Decide on every command of the leader, so a forged command changes nothing.
-func TestACompromisedLeaderCannotForgeStatements(t *testing.T) {
+func TestCompromisedLeaderCannotForgeSignedMessages(t *testing.T) {
 	at := func(c Command, t statement.Time) Command {
 		c.At = t
 		return c
@@ -113,7 +113,7 @@ func TestACompromisedLeaderCannotForgeStatements(t *testing.T) {
 }
 
 // A wrong clock can end requests and grants. It never opens one.
-func TestACompromisedLeadersClockOnlyEndsAccess(t *testing.T) {
+func TestCompromisedLeadersWrongClockCanEndAccessButNeverGrantIt(t *testing.T) {
 	dep := newDeployment(t)
 	grant := dep.openGrant()
 	pending := dep.signRequest("alice", "root", "db1")
@@ -134,7 +134,7 @@ func TestACompromisedLeadersClockOnlyEndsAccess(t *testing.T) {
 	}
 }
 
-func TestACompromisedLeaderCannotProlongAGrantByWithholdingTime(t *testing.T) {
+func TestCompromisedLeaderCannotProlongAGrantByHoldingBackItsClock(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.openGrant()
 	until := dep.requestOf(p).Grant.Until
@@ -149,7 +149,7 @@ func TestACompromisedLeaderCannotProlongAGrantByWithholdingTime(t *testing.T) {
 	}
 }
 
-func TestWhatStopsABroker(t *testing.T) {
+func TestBrokerStopsOnUnknownCommandOrDivergedState(t *testing.T) {
 	dep := newDeployment(t)
 	index := dep.state.Index()
 	digest := dep.state.Digest()
@@ -180,7 +180,7 @@ func TestWhatStopsABroker(t *testing.T) {
 	}
 }
 
-func TestCommandForRefusesStatementsThatAreNotFiled(t *testing.T) {
+func TestUnsignedMessagesAndReadRequestsCannotBecomeRaftCommands(t *testing.T) {
 	dep := newDeployment(t)
 	read := statement.Read{Head: dep.head(statement.KindRead, "alice"), Method: "GET", PathAndQuery: "/v1/whoami",
 		BodySHA256: statement.HashOf(nil)}

@@ -54,7 +54,7 @@ func addSpentBudget(dep *deployment) {
 	wantKinds(dep.t, d.Events, "RefusalsSummed")
 }
 
-func TestAHostPastItsDailyBudgetReportsAllButSessionsAndRuns(t *testing.T) {
+func TestHostOverItsDailyLogQuotaMayReportAnythingButSessionsAndSudoRuns(t *testing.T) {
 	dep := newBudgetedDeployment(t)
 	dep.wantReported("db1", runs(25), "HostReported")
 	last := dep.signReport("db1", runs(25))
@@ -92,7 +92,7 @@ func TestAHostPastItsDailyBudgetReportsAllButSessionsAndRuns(t *testing.T) {
 	dep.wantReported("db1", runs(1), "HostReported")
 }
 
-func TestWithoutADailyBudgetNothingIsCounted(t *testing.T) {
+func TestAuditLogUsageIsNotTrackedIfPolicySetsNoDailyQuota(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	withoutGrant := statement.Report{What: statement.CommandRan, Service: "sudo", Account: "root", Command: "/usr/bin/id"}
 	for _, r := range []statement.Report{withoutGrant,
@@ -111,7 +111,7 @@ func TestWithoutADailyBudgetNothingIsCounted(t *testing.T) {
 	}
 }
 
-func TestALoopOfRefusalsLeavesFewEventsAndLocksNobodyOut(t *testing.T) {
+func TestRepeatedRefusalsStopBeingLoggedWithoutLockingTheUserOut(t *testing.T) {
 	dep := newBudgetedDeployment(t)
 	open := dep.openGrant()
 	before := len(dep.events)

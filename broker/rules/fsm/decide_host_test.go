@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestRefusedCertificateStatements(t *testing.T) {
+func TestCertificateIsRefusedIfUserIsWrongGrantHasEndedOrKeysAreTooMany(t *testing.T) {
 	cases := map[string]refusal{
 		"by another person": {func(dep *deployment) statement.Proof {
 			return dep.signCertificate("erin", dep.openGrant(), "erin desk")
@@ -83,7 +83,7 @@ func enrolmentWith(name statement.HostName,
 	}
 }
 
-func TestRefusedEnrolments(t *testing.T) {
+func TestEnrolmentWithInvalidExpiredOrUsedTokenIsRefused(t *testing.T) {
 	cases := map[string]refusal{
 		"with a token signed by an unknown key": {enrolmentWith("db3",
 			func(_ *deployment, _ *statement.HostToken) string { return "stranger" }),
@@ -141,7 +141,7 @@ func TestRefusedEnrolments(t *testing.T) {
 	}
 }
 
-func TestARepeatedEnrolmentGetsItsFirstOutcome(t *testing.T) {
+func TestResubmittedEnrolmentReturnsOriginalResult(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signEnrolment("db3", "db")
 	first := dep.accept(p)
@@ -156,7 +156,7 @@ func TestARepeatedEnrolmentGetsItsFirstOutcome(t *testing.T) {
 	}
 }
 
-func TestReports(t *testing.T) {
+func TestHostReportsMayBeLateOrSkipNumbersButNotReuseThem(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRefusalReport("db1", 1))
 	late := dep.signRefusalReport("db1", 4)
@@ -181,7 +181,7 @@ func TestReports(t *testing.T) {
 	}
 }
 
-func TestRefusedReports(t *testing.T) {
+func TestReportsFromUnenrolledHostsOrWithWrongKeyAreRefused(t *testing.T) {
 	cases := map[string]refusal{
 		"of a host nobody enrolled": {func(dep *deployment) statement.Proof { return dep.signRefusalReport("db9", 1) },
 			broker.Denied, "not signed by the identity", false},
@@ -203,7 +203,7 @@ func TestRefusedReports(t *testing.T) {
 	}
 }
 
-func TestRefusedPolicies(t *testing.T) {
+func TestRevisionWithWrongSignersOrPredecessorIsRefused(t *testing.T) {
 	longer := changeRole("root", func(r *policy.Role) { r.Longest = 7200 })
 	cases := map[string]refusal{
 		"signed by somebody who is no steward": {func(dep *deployment) statement.Proof {
@@ -242,7 +242,7 @@ func TestRefusedPolicies(t *testing.T) {
 	}
 }
 
-func TestARepeatedPolicyGetsItsFirstOutcome(t *testing.T) {
+func TestResubmittedRevisionReturnsOriginalResult(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
 	first := dep.accept(p)
@@ -252,7 +252,7 @@ func TestARepeatedPolicyGetsItsFirstOutcome(t *testing.T) {
 	}
 }
 
-func TestUnderOlderRulesAForkStopsGrantingUntilTheNextRevision(t *testing.T) {
+func TestPolicyForkUnderOldRulesStopsGrantsUntilNextRevision(t *testing.T) {
 	dep := newDeploymentUnder(t, feature.RefusingPolicyRaces-1)
 	one := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
 	two := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7201 }))

@@ -50,7 +50,7 @@ func requestWith(change func(*statement.Request)) func(dep *deployment) statemen
 	}
 }
 
-func TestRefusedRequests(t *testing.T) {
+func TestInvalidOrIneligibleRequestsAreRefused(t *testing.T) {
 	cases := map[string]refusal{
 		"for a role that does not exist": {requestWith(func(r *statement.Request) { r.Role = "db-owner" }),
 			broker.Missing, "no such role", true},
@@ -130,7 +130,7 @@ func decisionOnRoot(file func(dep *deployment,
 	}
 }
 
-func TestRefusedDecisions(t *testing.T) {
+func TestUnauthorizedOrDuplicateApprovalsAndDenialsAreRefused(t *testing.T) {
 	cases := map[string]refusal{
 		"on a request nobody filed": {func(dep *deployment) statement.Proof {
 			return dep.signApproval("bob", dep.signRequest("alice", "root", "db1"))
@@ -226,7 +226,7 @@ func TestRefusedDecisions(t *testing.T) {
 	}
 }
 
-func TestRefusedEnds(t *testing.T) {
+func TestEndingARequestOrGrantIsRefusedIfUnauthorizedOrTooLate(t *testing.T) {
 	after := func(file func(dep *deployment, p statement.Proof) statement.Proof) func(dep *deployment) statement.Proof {
 		return func(dep *deployment) statement.Proof { return file(dep, dep.openGrant()) }
 	}
@@ -275,7 +275,7 @@ func TestRefusedEnds(t *testing.T) {
 	}
 }
 
-func TestWhoMayEndAGrant(t *testing.T) {
+func TestHolderMayReturnGrantAndApproversOrAdminsMayRevokeIt(t *testing.T) {
 	for person, how := range map[statement.Person]statement.How{
 		"alice": statement.Return, "bob": statement.Revoke, "gwen": statement.Revoke, "dave": statement.Revoke,
 	} {
@@ -294,7 +294,7 @@ func TestWhoMayEndAGrant(t *testing.T) {
 	}
 }
 
-func TestEndsAndDenialsWorkUnderAnExpiredOrForkedPolicy(t *testing.T) {
+func TestAccessCanBeEndedOrDeniedEvenIfPolicyIsExpiredOrForked(t *testing.T) {
 	trouble := map[string]func(dep *deployment){
 		"expired": func(dep *deployment) { dep.now = startTime.Add(90 * statement.Day) },
 		"forked":  func(dep *deployment) { dep.signFork() },

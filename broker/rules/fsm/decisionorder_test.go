@@ -7,8 +7,8 @@ import (
 )
 
 // Approvals, denials, withdrawals and time come in any order after one request: the oracle agrees after each, under old
-// rules and the newest. More of them: go test ./broker/rules/fsm -run InAnyOrder -rapid.checks=10000.
-func TestApproveDenyWithdrawAndExpireInAnyOrder(t *testing.T) {
+// rules and the newest. More of them: go test ./broker/rules/fsm -run AnyOrderOfDecisions -rapid.checks=10000.
+func TestRequestsOutcomeMatchesReferenceModelForAnyOrderOfDecisions(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newRandomWalk(rt)
 		for range rapid.IntRange(1, 2).Draw(rt, "requests") {

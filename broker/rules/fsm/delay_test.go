@@ -24,7 +24,7 @@ func addAuditor(name statement.Person) func(*policy.Document) {
 	return func(doc *policy.Document) { doc.Auditors = []statement.Person{name} }
 }
 
-func TestAStewardsRevisionWaitsFromItsLastSignature(t *testing.T) {
+func TestRevisionDelayStartsAtLastRequiredStewardSignature(t *testing.T) {
 	dep := newDeploymentWithDelay(t)
 	doc := dep.draftRevision(addAuditor("bob"))
 	dep.accept(signPolicy(t, doc, "dave"))
@@ -49,7 +49,7 @@ func TestAStewardsRevisionWaitsFromItsLastSignature(t *testing.T) {
 	}
 }
 
-func TestAStoppedOrOvertakenRevisionNeverTakesEffect(t *testing.T) {
+func TestCancelledOrSupersededRevisionNeverTakesEffect(t *testing.T) {
 	for _, stoppedBy := range []statement.Person{"frank", ""} {
 		dep := newDeploymentWithDelay(t)
 		waiting := signPolicy(t, dep.draftRevision(addAuditor("bob")), "dave", "carol")

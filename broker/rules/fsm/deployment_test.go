@@ -442,7 +442,7 @@ func wantKinds(t tester, events []event.Event, want ...broker.EventKind) {
 	}
 }
 
-func TestARequestIsApprovedOpensAndLapses(t *testing.T) {
+func TestApprovedRequestOpensGrantThatLaterExpires(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	dep.accept(p)

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAMapHasTheHashOfItsValues(t *testing.T) {
+func TestHashOfMapAlwaysEqualsHashOfItsSortedValues(t *testing.T) {
 	var m digestMap[int]
 	var hashing sync.WaitGroup
 	defer hashing.Wait()

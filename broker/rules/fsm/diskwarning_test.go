@@ -16,7 +16,7 @@ func (dep *deployment) warnOfDiskSpace(name statement.BrokerName) int {
 	return len(d.Events)
 }
 
-func TestAFillingDiskIsRecordedOnceADayUnderRules6(t *testing.T) {
+func TestLowDiskWarningIsLoggedOncePerDay(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	if dep.warnOfDiskSpace("b1") != 0 {
 		t.Error("recorded under rules 5")

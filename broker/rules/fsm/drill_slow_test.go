@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOneReviewClosesTheEntriesOf600Hosts(t *testing.T) {
+func TestOneReviewClosesBreakGlassSessionsOf600Hosts(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	var reports []statement.Hash
 	span := statement.BreakglassSpan{First: dep.state.Index()}

@@ -13,7 +13,7 @@ func (dep *deployment) signDrill(by statement.Person) statement.Proof {
 		Custodians: []statement.Person{"c1", "c2"}}, key(string(by)))
 }
 
-func TestOperatorsAndAuditorsAnnounceDrillsUnderRules6(t *testing.T) {
+func TestOnlyOperatorsAndAuditorsMayAnnounceBreakGlassDrills(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	if d, err := dep.file(dep.signDrill("dave")); broker.KindOf(err) != broker.Invalid || len(d.Events) > 0 {
 		t.Errorf("under rules 5: %v, %v", kinds(d.Events), err)

@@ -23,7 +23,7 @@ func (dep *deployment) signECDSAEnrolment(identity signtest.Key) statement.Proof
 }
 
 // A broker of 0.2.0 cannot read such statements, so not even their refusal may enter the record.
-func TestECDSAHostsNeedRules6(t *testing.T) {
+func TestHostsWithECDSAKeysAreRefusedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	identity := signtest.ECDSA("db3")
 	removal := dep.draftRemoval("dave", "db1")
@@ -37,7 +37,7 @@ func TestECDSAHostsNeedRules6(t *testing.T) {
 }
 
 // Anybody can turn an ECDSA signature (r, s) into the equally valid (r, n − s).
-func TestThreatAlteredECDSASignatureMakesNoSecondStatement(t *testing.T) {
+func TestThreat_MessageWithEquivalentECDSASignatureIsTreatedAsADuplicate(t *testing.T) {
 	dep := newDeploymentUnder(t, 6)
 	identity := signtest.ECDSA("db3")
 	enrolment := dep.signECDSAEnrolment(identity)

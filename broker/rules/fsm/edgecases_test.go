@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAGrantWithAStatementFromTheFutureIsRefused(t *testing.T) {
+func TestGrantWithFutureDatedSignedMessageIsRefused(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	d := dep.dossier(p)
@@ -35,7 +35,7 @@ func TestAGrantWithAStatementFromTheFutureIsRefused(t *testing.T) {
 	}
 }
 
-func TestOfTwoApprovalsByOnePersonTheEarlierCounts(t *testing.T) {
+func TestWindowStartsAtFirstApprovalIfSameUserApprovesTwice(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	first := dep.signApproval("bob", p)
@@ -91,7 +91,7 @@ func TestAnExpiredPolicyOpensNoGrant(t *testing.T) {
 }
 
 // After two approvals, one policy needs one of them (an earlier window), and the next needs two again.
-func TestNoPolicyProlongsAWindow(t *testing.T) {
+func TestPolicyChangeNeverExtendsGrantWindow(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "root", "db1")
 	dep.accept(p)
@@ -112,7 +112,7 @@ func TestNoPolicyProlongsAWindow(t *testing.T) {
 	}
 }
 
-func TestAnOldEventDoesNotMoveTimeBack(t *testing.T) {
+func TestEventWithOldTimestampDoesNotMoveBrokersTimeBack(t *testing.T) {
 	dep := newDeployment(t)
 	Evolve(dep.state, &event.RequestExpired{Header: event.Header{V: event.Version,
 		Index: dep.state.Index(), At: startTime - 60, Kind: "RequestExpired"}})
@@ -136,7 +136,7 @@ func TestASnapshotCannotGiveARequestAnotherID(t *testing.T) {
 	}
 }
 
-func TestADossierWithTooManyDecisionsIsRefused(t *testing.T) {
+func TestGrantProofWithTooManyDecisionsIsRefused(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	d := dep.dossier(p, dep.signApproval("bob", p))
@@ -148,7 +148,7 @@ func TestADossierWithTooManyDecisionsIsRefused(t *testing.T) {
 	}
 }
 
-func TestDueReportsWhetherATickWouldRecordSomething(t *testing.T) {
+func TestGrantBecomesDueForExpiryExactlyAtTheEndOfItsWindow(t *testing.T) {
 	dep := newDeployment(t)
 	dep.openGrant()
 	if dep.state.Due(startTime.Add(1799)) || !dep.state.Due(startTime.Add(1800)) {
@@ -157,7 +157,7 @@ func TestDueReportsWhetherATickWouldRecordSomething(t *testing.T) {
 }
 
 // A broker that withholds a grant's end could show the old grant to a machine that joined later.
-func TestThreatARequestFromBeforeTheHostsTokenIsVoidThere(t *testing.T) {
+func TestThreat_HostRefusesGrantRequestedBeforeItsEnrolmentTokenWasSigned(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	d := dep.dossier(p, dep.signApproval("bob", p))

@@ -89,7 +89,7 @@ func refuseBecause(t *testing.T, dep *deployment, kind broker.Kind, p statement.
 }
 
 // A compromised broker shows a grant whose eligibility is over or for other hosts. The host finds out by itself.
-func TestThreatAHostChecksEligibilityByItsOwnClockAndLabels(t *testing.T) {
+func TestThreat_AHostChecksEligibilityByItsOwnClockAndLabels(t *testing.T) {
 	dep := newDeploymentWith(t, eligibleOnly(policy.Eligibility{Who: "alice", Until: startTime.Add(600),
 		Hosts: &policy.Selector{Labels: map[string]string{"tier": "db"}}}))
 	r := dep.fileAndApprove(dep.signRequest("alice", "db-admin", "db1"), "bob")
@@ -115,7 +115,7 @@ func TestThreatAHostChecksEligibilityByItsOwnClockAndLabels(t *testing.T) {
 	}
 }
 
-func TestReasonAndTicketThatARoleDemands(t *testing.T) {
+func TestRequestMustHaveTheReasonAndTicketThatItsRoleRequires(t *testing.T) {
 	cases := map[string]struct {
 		role   func(*policy.Role)
 		change func(*statement.Request)
@@ -161,7 +161,7 @@ func TestReasonAndTicketThatARoleDemands(t *testing.T) {
 }
 
 // Each flag is wrong once, in each place where a security key must sign.
-func TestThreatMFAASecurityKeyMustVerifyItsHolder(t *testing.T) {
+func TestThreat_SecurityKeyMFARequiresUserVerification(t *testing.T) {
 	keys := map[statement.Person]signtest.SecurityKey{"alice": signtest.SecurityEd25519("alice sk"),
 		"bob": signtest.SecurityECDSA("bob sk"), "carol": signtest.SecurityEd25519("carol sk")}
 	begin := func(t *testing.T) *deployment {
@@ -230,7 +230,7 @@ func TestThreatMFAASecurityKeyMustVerifyItsHolder(t *testing.T) {
 	}
 }
 
-func TestThreatARoleWithoutApprovalNeedsASecurityKey(t *testing.T) {
+func TestThreat_ARoleWithoutApprovalNeedsASecurityKey(t *testing.T) {
 	sk := signtest.SecurityEd25519("alice sk")
 	dep := newDeploymentWith(t, func(doc *policy.Document, _ *policy.Role) {
 		entry := doc.People["alice"]
@@ -254,7 +254,7 @@ func TestThreatARoleWithoutApprovalNeedsASecurityKey(t *testing.T) {
 }
 
 // The stewards approved it beforehand, for exactly the hosts and dates in the policy.
-func TestAnActivePersonNeedsNoApproval(t *testing.T) {
+func TestPreapprovedUserNeedsNoApprovalWithinAssignedHostsAndDates(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
 		r.Active = []policy.Eligibility{{Who: "alice", Until: startTime.Add(3600),
 			Hosts: &policy.Selector{Names: []statement.HostName{"db1"}}}}

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/rules/event"
 )
 
-func TestUnknownVersionsAndKindsStopTheBroker(t *testing.T) {
+func TestBrokerStopsAtEventOrCommandOfUnknownVersionOrKind(t *testing.T) {
 	for _, leaf := range []string{`{"v":2,"index":0,"at":"","kind":"RequestExpired","request":""}`,
 		`{"v":1,"index":0,"at":"","kind":"GrantProlonged"}`, `{}`} {
 		if _, err := event.Decode([]byte(leaf)); !errors.Is(err, event.ErrUnknownVersion) ||

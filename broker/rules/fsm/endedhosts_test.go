@@ -13,7 +13,7 @@ import (
 )
 
 // Snapshots and digests have one sorted list, in whatever order the hosts reported.
-func TestManyEndedHostsAreOneSortedList(t *testing.T) {
+func TestHostsThatReportedGrantEndAreEncodedAsOneSortedList(t *testing.T) {
 	want := make([]broker.EndedOn, 10*endedPerPart)
 	for i := range want {
 		want[i] = broker.EndedOn{Host: statement.HostName(fmt.Sprintf("w%05d", i)), At: 1, Sessions: 2}

@@ -20,7 +20,7 @@ func (dep *deployment) signExtension(first statement.Proof) statement.Proof {
 }
 
 // Whoever revokes or returns a grant wants to end the access, so an extension must not bring it back.
-func TestThreatAnExtensionEndsWithItsGrant(t *testing.T) {
+func TestThreat_AnExtensionEndsWithItsGrant(t *testing.T) {
 	pending := func(*deployment, statement.Proof) {}
 	granted := func(dep *deployment, p statement.Proof) { dep.accept(dep.signApproval("carol", p)) }
 	chained := func(dep *deployment, p statement.Proof) {

@@ -10,7 +10,7 @@ import (
 
 // Release 0.7.0 (commit 3e445c576) wrote testdata/rules10 from the same signed messages. They include each case that rules 9
 // or rules 11 decide differently.
-func TestRules10AreFrozen(t *testing.T) {
+func TestOldRulesGiveTheSameOutputAsRelease070(t *testing.T) {
 	dep := newDeploymentUnder(t, 10)
 	for _, part := range []func(*testing.T, *deployment){addCommandGrant, addExtensions, addSilentHostRemoval, addRestore,
 		addRequestAfterAReview, addReturningName} {

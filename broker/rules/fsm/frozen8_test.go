@@ -9,7 +9,7 @@ import (
 
 // Release 0.5.0 (commit 3e2a8fdb) wrote testdata/rules8 from the same signed messages. They include each case that rules 9
 // decide differently.
-func TestRules8AreFrozen(t *testing.T) {
+func TestOldRulesGiveTheSameOutputAsRelease050(t *testing.T) {
 	dep := newDeploymentUnder(t, 8)
 	for _, part := range []func(*testing.T, *deployment){addApprovalAfterTheWindow, addExtensions, addExtensionOfAnEndedGrant,
 		addRaceOfRevisions, addHostRemoval, addRestore} {
@@ -56,7 +56,7 @@ func addRaceOfRevisions(_ *testing.T, dep *deployment) {
 	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) { r.Longest = 4 * 3600 })))
 }
 
-func TestRaisingTheRulesKeepsTheDeadlineOfAnApprovedRequest(t *testing.T) {
+func TestApprovedRequestKeepsItsDeadlineWhenClusterIsUpgraded(t *testing.T) {
 	dep := newDeploymentUnder(t, 8)
 	scheduled := dep.draftRequest("erin", "db-admin", "db1")
 	scheduled.At = dep.now.Add(60)

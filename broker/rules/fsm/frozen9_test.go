@@ -11,7 +11,7 @@ import (
 
 // Release 0.6.0 (commit 13766789) wrote testdata/rules9 from the same signed messages. They include each case that rules 8
 // decide differently.
-func TestRules9AreFrozen(t *testing.T) {
+func TestOldRulesGiveTheSameOutputAsRelease060(t *testing.T) {
 	dep := newDeploymentUnder(t, 9)
 	for _, part := range []func(*testing.T, *deployment){addExpiryWithTheWindow, addExtensions, addExtensionsThatRevisionsEnd,
 		addRaceOfRevisions, addHostRemoval, addRestore, addOwnReviews, addPinsThatMissARemoval} {

@@ -349,7 +349,7 @@ func TestEveryKindOfEventKeepsItsEncoding(t *testing.T) {
 	}
 }
 
-func TestEveryKindOfCommandKeepsItsEncoding(t *testing.T) {
+func TestEveryKindOfRaftCommandKeepsItsEncoding(t *testing.T) {
 	met := map[CommandKind]bool{}
 	for _, c := range everyKind(t).commands {
 		data, err := EncodeCommand(c)
@@ -391,7 +391,7 @@ func TestEveryEventReadBackIsTheSameEvent(t *testing.T) {
 
 // Release 0.1.0 (commit 62820df) wrote testdata/released from the same statements. Rules 4 must give the same bytes for
 // ever.
-func TestRules4AreFrozen(t *testing.T) {
+func TestOldRulesGiveTheSameOutputAsRelease010(t *testing.T) {
 	dep := addEveryEvent(t, newDeploymentUnder(t, 4))
 	for name, got := range dep.goldenFiles() {
 		want, err := os.ReadFile(filepath.Join("testdata/released", name))
@@ -404,13 +404,13 @@ func TestRules4AreFrozen(t *testing.T) {
 	}
 }
 
-func TestRules5AreFrozen(t *testing.T) {
+func TestOldRulesGiveTheSameOutputAsRelease020(t *testing.T) {
 	for name, got := range everyEvent(t).goldenFiles() {
 		checkGolden(t, "rules5/"+name, got)
 	}
 }
 
-func TestRules6AreFrozen(t *testing.T) {
+func TestOldRulesGiveTheSameOutputAsRelease030(t *testing.T) {
 	dep := everyKindOfRules6(t)
 	dep.accept(signPolicy(t, dep.draftRevision(changeRole("web-deploy", func(r *policy.Role) {
 		r.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}

@@ -45,7 +45,7 @@ func (dep *deployment) flood(next func() statement.Proof, with ...func(*Command)
 	return taken, nil
 }
 
-func TestAStolenHostAddsAtMostTwiceItsBudget(t *testing.T) {
+func TestCompromisedHostCanLogAtMostTwiceItsDailyQuota(t *testing.T) {
 	for name, report := range map[string]statement.Report{
 		"refusals":  longRefusal,
 		"summaries": {What: statement.ReportsSummed, Service: "pim-hostd", Sum: &statement.Sum{Reports: 1, From: startTime}},
@@ -61,7 +61,7 @@ func TestAStolenHostAddsAtMostTwiceItsBudget(t *testing.T) {
 	}
 }
 
-func TestAboveTheCeilingEndsPassAndShowTheGap(t *testing.T) {
+func TestHostOverItsDailyLogLimitCanStillReportTheEndOfAGrant(t *testing.T) {
 	dep := newDeployment(t) // its policy has no daily_budget
 	dep.reachDefaultLimit("db1")
 	dep.reload()
@@ -89,7 +89,7 @@ func TestAboveTheCeilingEndsPassAndShowTheGap(t *testing.T) {
 	dep.wantReported("db1", longRefusal, "HostReported")
 }
 
-func TestEndsAndBreakglassSessionsAreBoundedAndNeverDiscarded(t *testing.T) {
+func TestBreakGlassReportOverHostsDailyLimitIsPostponedNotDiscarded(t *testing.T) {
 	dep := newDeployment(t)
 	dep.reachDefaultLimit("db1")
 	dep.spend("db1", func(u *spending) { u.Reserve = hardLimitReserve - 2000 })
@@ -103,7 +103,7 @@ func TestEndsAndBreakglassSessionsAreBoundedAndNeverDiscarded(t *testing.T) {
 	dep.wantReported("db1", longRefusal, "HostReported")
 }
 
-func TestALoweredBudgetLeavesRoomForSummaries(t *testing.T) {
+func TestHostCanStillReportSummariesAfterItsDailyLogQuotaIsLowered(t *testing.T) {
 	dep := newDeployment(t)
 	dep.spend("db1", func(u *spending) { u.Bytes = 50 * leastBudget })
 	dep.accept(dep.signRevision(withDailyBudget(leastBudget)))
@@ -113,7 +113,7 @@ func TestALoweredBudgetLeavesRoomForSummaries(t *testing.T) {
 		Sum: &statement.Sum{Reports: 1, From: dep.now}}, "HostReported")
 }
 
-func TestRenewalsCountAgainstTheCeilingAndAReplacementStartsAfresh(t *testing.T) {
+func TestRenewingAnEnrolmentCountsTowardHostsDailyLogLimit(t *testing.T) {
 	dep := newPool(t)
 	renew := func() statement.Proof { return dep.signPoolEnrolment("web-1", "web-1") }
 	dep.accept(renew(), fromPool)
@@ -135,7 +135,7 @@ func TestRenewalsCountAgainstTheCeilingAndAReplacementStartsAfresh(t *testing.T)
 	dep.reload()
 }
 
-func TestRefusedEnrolmentsHaveTheirOwnBudget(t *testing.T) {
+func TestRefusedEnrolmentsHaveTheirOwnDailyLogQuota(t *testing.T) {
 	dep := newPool(t)
 	names := 0
 	for with, next := range map[string]func() statement.Proof{
@@ -159,7 +159,7 @@ func TestRefusedEnrolmentsHaveTheirOwnBudget(t *testing.T) {
 	}
 }
 
-func TestAboveTheCeilingChangesLeftBehindAndFinalHashesPass(t *testing.T) {
+func TestHostOverDailyLogLimitStillReportsChangesLeftBehindAndRecordings(t *testing.T) {
 	hash := func(isLast bool) statement.Report {
 		return statement.Report{What: statement.SessionRecorded, Grant: someGrant, Session: "s-1", Service: "sudo", Account: "root",
 			Anchor: &statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26)), Last: isLast}}
@@ -190,7 +190,7 @@ func TestAboveTheCeilingChangesLeftBehindAndFinalHashesPass(t *testing.T) {
 	dep.wantReported("db1", planted, "HostReported")
 }
 
-func TestAHostIsAtItsCeilingUntilMidnightOrALargerBudget(t *testing.T) {
+func TestHostStaysOverItsLogLimitUntilMidnightOrUntilQuotaIsRaised(t *testing.T) {
 	dep := newDeployment(t)
 	dep.reachDefaultLimit("db1")
 	midnight := dayOf(dep.now).Add(statement.Day)

@@ -23,7 +23,7 @@ func (dep *deployment) wantTier(name statement.HostName, want string) {
 	}
 }
 
-func TestBrokersTakeAHostsLabelsFromThePolicy(t *testing.T) {
+func TestBrokersUseHostLabelsFromPolicyOverEnrolledOnes(t *testing.T) {
 	dep := newDeploymentUnder(t, 6)
 	dep.wantRulesTooOld(dep.signRevision(setTier("db1", "web")))
 	dep.accept(dep.signRulesRaise("dave", 7))
@@ -39,7 +39,7 @@ func TestBrokersTakeAHostsLabelsFromThePolicy(t *testing.T) {
 }
 
 // A host keeps its old labels, and with them a grant by label, while it is cut off or too old to read the revision.
-func TestARelabelledHostIsUnconfirmedUntilItReportsTheEnd(t *testing.T) {
+func TestGrantEndIsUnconfirmedUntilRelabelledHostReportsIt(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(changeRole("web-deploy", func(r *policy.Role) { r.ByLabel = true })))
 	request := dep.draftRequest("alice", "web-deploy", "web1")

@@ -15,7 +15,7 @@ func namesOf(hosts iter.Seq[*EnrolledHost]) (names []statement.HostName) {
 	return names
 }
 
-func TestAHostListStaysAsItWasWhileTheStateChanges(t *testing.T) {
+func TestHostListIsUnaffectedByLaterStateChanges(t *testing.T) {
 	dep := newDeployment(t)
 	added := dep.enrolUnsigned(t, 200)
 	list := dep.state.HostList()

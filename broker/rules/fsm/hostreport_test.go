@@ -10,7 +10,7 @@ import (
 )
 
 // The state keeps which hosts reported the end, as long as it keeps the grant.
-func TestAGrantKnowsTheHostsThatEndedIt(t *testing.T) {
+func TestStateRecordsWhichHostsReportedEndOfGrant(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.signRequest("alice", "db-admin", "db1", "db2")
 	dep.accept(p)
@@ -39,7 +39,7 @@ func TestAGrantKnowsTheHostsThatEndedIt(t *testing.T) {
 }
 
 // The time is the host's, but never later than the event's.
-func TestAHostsFastClockEndsNoGrantInTheFuture(t *testing.T) {
+func TestEndOfGrantReportedByHostIsNeverDatedLaterThanItsEvent(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.openGrant()
 	r := statement.Report{What: statement.GrantEnded, Service: "pim-hostd", Grant: string(dep.requestOf(p).Grant.ID)}
@@ -53,7 +53,7 @@ func TestAHostsFastClockEndsNoGrantInTheFuture(t *testing.T) {
 	}
 }
 
-func TestAHostKeepsItsLastReadinessAndPrivileges(t *testing.T) {
+func TestBrokerKeepsEachHostsLatestReportsOnReadinessAndPrivileges(t *testing.T) {
 	dep := newFourBrokers(t)
 	if h, _ := dep.state.Host("db1"); h.Readiness != nil || h.StandingPrivilege != nil {
 		t.Fatalf("%+v", h)

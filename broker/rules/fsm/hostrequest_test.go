@@ -19,7 +19,7 @@ func requestCode(n int) statement.AskCode {
 	return statement.NewAskCode([5]byte{byte(n), byte(n >> 8)})
 }
 
-func TestAnAskCodeLastsTenMinutes(t *testing.T) {
+func TestCodeForRequestingSudoExpiresAfterTenMinutes(t *testing.T) {
 	dep := newFourBrokers(t)
 	at := dep.accept(dep.signReport("db1", commandRequestReport("k7m29qxt", "alice")))
 	want := SudoRequest{"k7m29qxt", "db1", "alice", dep.now, at.Index}
@@ -49,7 +49,7 @@ func TestAnAskCodeLastsTenMinutes(t *testing.T) {
 }
 
 // A compromised host that learned a code must not lead its person to another request.
-func TestAnotherHostCannotReplaceAnOpenAskCode(t *testing.T) {
+func TestHostCannotTakeOverAnotherHostsCodeForRequestingSudo(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.accept(dep.signReport("db1", commandRequestReport("k7m29qxt", "alice")))
 	dep.accept(dep.signReport("web1", commandRequestReport("k7m29qxt", "alice")))
@@ -58,7 +58,7 @@ func TestAnotherHostCannotReplaceAnOpenAskCode(t *testing.T) {
 	}
 }
 
-func TestAHostHasALimitOfOpenAskCodes(t *testing.T) {
+func TestCodesForRequestingSudoAreLimitedPerHost(t *testing.T) {
 	dep := newFourBrokers(t)
 	for n := range maxSudoRequestsPerHost + 5 {
 		dep.accept(dep.signReport("db1", commandRequestReport(requestCode(n), "alice")))
@@ -72,7 +72,7 @@ func TestAHostHasALimitOfOpenAskCodes(t *testing.T) {
 	}
 }
 
-func TestBrokersHaveALimitOfOpenAskCodes(t *testing.T) {
+func TestCodesForRequestingSudoAreLimitedInTotal(t *testing.T) {
 	dep := newFourBrokers(t)
 	for n := range maxSudoRequests {
 		code := requestCode(n)
@@ -85,7 +85,7 @@ func TestBrokersHaveALimitOfOpenAskCodes(t *testing.T) {
 }
 
 // The report waited on a host that was cut off.
-func TestALateReportOpensNoAskCode(t *testing.T) {
+func TestLateHostReportCreatesNoCodeForRequestingSudo(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.signReport("db1", commandRequestReport("k7m29qxt", "alice"))
 	dep.now = dep.now.Add(statement.AskCodeLife)

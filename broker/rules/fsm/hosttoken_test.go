@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAnEnrolmentEndsTheEarlierTokensForItsName(t *testing.T) {
+func TestEnrolmentInvalidatesEarlierTokensForSameHostName(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
 		before := dep.signToken("db3", "web", "dave")
 		dep.now++
@@ -30,7 +30,7 @@ func TestAnEnrolmentEndsTheEarlierTokensForItsName(t *testing.T) {
 	})
 }
 
-func TestAReplacementsTokenCanBeSignedBeforeTheRemoval(t *testing.T) {
+func TestReplacementHostTokenCanBeSignedBeforeOldHostIsRemoved(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, _ bool) {
 		dep.accept(dep.signEnrolmentWith("db3", "first", dep.signToken("db3", "db", "dave")))
 		token := dep.signToken("db3", "web", "dave")
@@ -40,7 +40,7 @@ func TestAReplacementsTokenCanBeSignedBeforeTheRemoval(t *testing.T) {
 	})
 }
 
-func TestATokenOfABatchRequiresRules8(t *testing.T) {
+func TestEnrolmentTokensSignedInABatchAreRefusedUnderOldRules(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
 		tokens := []statement.HostToken{
 			bodyOf[statement.HostToken](dep.signToken("db3", "db", "dave")),
@@ -66,7 +66,7 @@ func TestATokenOfABatchRequiresRules8(t *testing.T) {
 	})
 }
 
-func TestAKeyThatAWaitingRevisionPinsEnrolsNoHost(t *testing.T) {
+func TestOperatorCannotEnrolHostsWhileTheirRemovalIsPending(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
 		dep.accept(dep.signRevision(func(doc *policy.Document) {
 			addCustodians(doc)

@@ -33,7 +33,7 @@ var invariants = map[string]func(w *randomWalk) error{
 }
 
 // Every invariant must hold after every step, and the rules in force must have decided most steps.
-func TestInvariantsInRandomHistories(t *testing.T) {
+func TestInvariantsHoldAfterEveryStepOfRandomHistories(t *testing.T) {
 	var all, newest int
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newRandomWalk(rt)
@@ -50,7 +50,7 @@ func TestInvariantsInRandomHistories(t *testing.T) {
 }
 
 // Each planted fault must be found within twenty histories, fewer than a short run has.
-func TestRandomHistoriesFindPlantedFaults(t *testing.T) {
+func TestRandomHistoriesDetectInjectedBugs(t *testing.T) {
 	lost := func(kinds ...broker.EventKind) func(*randomWalk) {
 		return func(w *randomWalk) {
 			w.dropEvent = func(e event.Event) bool { return slices.Contains(kinds, e.Head().Kind) }

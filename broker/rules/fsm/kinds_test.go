@@ -49,7 +49,7 @@ func eachDecision(t *testing.T, check func(*State, Command, []event.Event)) {
 }
 
 // Otherwise audit verify would call the event forged.
-func TestEveryCommandFollowsFromItsFirstEvent(t *testing.T) {
+func TestEveryRaftCommandCanBeReconstructedFromItsFirstEvent(t *testing.T) {
 	eachDecision(t, func(_ *State, c Command, events []event.Event) {
 		first := events[0]
 		want := c.Kind
@@ -64,7 +64,7 @@ func TestEveryCommandFollowsFromItsFirstEvent(t *testing.T) {
 }
 
 // A broker of an earlier release would stop at the event.
-func TestANewKindOfEventNeedsNewRules(t *testing.T) {
+func TestNewKindsOfEventAreNeverLoggedUnderOldRules(t *testing.T) {
 	const rulesWithoutNewKinds = 7
 	known := kinds(everyKindOfRules6(t).events)
 	eachDecision(t, func(s *State, c Command, events []event.Event) {

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOnePersonsEndedRequestsAreLimited(t *testing.T) {
+func TestEndedRequestsPerUserAreLimited(t *testing.T) {
 	dep := newDeployment(t)
 	dep.skipDigests = true
 	dep.accept(dep.signRevision(changeRole("web-deploy", makeEmergency)))

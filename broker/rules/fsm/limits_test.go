@@ -54,7 +54,7 @@ func (dep *deployment) mustRequestAndWithdraw(at statement.Time) {
 	}
 }
 
-func TestRules5DoNotLimitEndedRequests(t *testing.T) {
+func TestEndedRequestsAreNotLimitedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	dep.skipDigests = true
 	for range MaxEndedAhead + 1 {
@@ -62,7 +62,7 @@ func TestRules5DoNotLimitEndedRequests(t *testing.T) {
 	}
 }
 
-func TestLimitsOfTheStateShowEarlyAndLetAccessEnd(t *testing.T) {
+func TestAccessCanBeEndedEvenAtTheLimitOnOpenRequestsOrReviews(t *testing.T) {
 	for limit, c := range map[string]struct {
 		role  func(*policy.Role)
 		steps int
@@ -102,7 +102,7 @@ func makeEmergency(r *policy.Role) {
 	r.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 }
 
-func TestWindowsUnderABudgetAreLimited(t *testing.T) {
+func TestNumberOfGrantsRememberedForRolesTotalTimeLimitIsBounded(t *testing.T) {
 	dep := newDeploymentWith(t, budget(statement.Day, policy.MaxPer))
 	granted := dep.openGrant()
 	for _, windows := range []int{maxWindows * 3 / 4, maxWindows} {
@@ -130,7 +130,7 @@ func grantAndReturn(dep *deployment) error {
 	return err
 }
 
-func TestLimitsOfHostsShowEarlyAndLetAccessEnd(t *testing.T) {
+func TestAccessCanBeEndedEvenWhenAHostHasReachedItsLimits(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.skipDigests = true
 	granted := dep.openGrant()
@@ -143,7 +143,7 @@ func TestLimitsOfHostsShowEarlyAndLetAccessEnd(t *testing.T) {
 	dep.wantAccessToEnd(granted)
 }
 
-func TestUseOfABudgetIsForgottenWhenItCountsNoMore(t *testing.T) {
+func TestUsersTimeSpentInARoleIsForgottenOnceNoLimitCanNeedIt(t *testing.T) {
 	for rules, want := range map[int]int{5: 1, 6: 0} {
 		dep := newDeploymentUnder(t, rules)
 		dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {

@@ -15,7 +15,7 @@ func (dep *deployment) signCommand(text string) statement.Proof {
 }
 
 // A broker of 0.6.0 could not read an event that contains such a request.
-func TestRules9RefuseACommandWithoutAnEvent(t *testing.T) {
+func TestSingleCommandRequestIsRefusedAndNotLoggedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 9)
 	d, err := dep.file(dep.signCommand("uptime"))
 	if err == nil || broker.ReasonOf(err).Code != "rules-too-old" || len(d.Events) > 0 {
@@ -27,7 +27,7 @@ func TestRules9RefuseACommandWithoutAnEvent(t *testing.T) {
 	dep.accept(dep.signCommand("uptime"))
 }
 
-func TestOnlyTheSameAccountAndCommandAreADuplicate(t *testing.T) {
+func TestCommandRequestIsDuplicateOnlyWithSameAccountAndCommand(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) { r.Accounts = []statement.Account{"backup", "postgres"} })
 	dep.accept(dep.signCommand("uptime"))
 	dep.accept(dep.signCommand("uptime -p"))
@@ -38,14 +38,14 @@ func TestOnlyTheSameAccountAndCommandAreADuplicate(t *testing.T) {
 	dep.refuse(broker.Conflict, dep.signCommand("uptime -p"))
 }
 
-func TestACommandsGrantCannotBeExtended(t *testing.T) {
+func TestSingleCommandGrantCannotBeExtended(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signCommand("uptime")
 	dep.fileAndApprove(p, "bob")
 	dep.refuseWith("command-not-extended", dep.signExtension(p))
 }
 
-func TestACommandIsRefusedForAHostThatCannotEnforceIt(t *testing.T) {
+func TestSingleCommandRequestIsRefusedIfHostCannotEnforceIt(t *testing.T) {
 	for _, c := range []struct {
 		version string
 		mode    statement.Mode
@@ -73,7 +73,7 @@ func TestACommandIsRefusedForAHostThatCannotEnforceIt(t *testing.T) {
 }
 
 // If a snapshot lost the command, brokers would show a shell, and issue its certificate.
-func TestASnapshotKeepsTheCommand(t *testing.T) {
+func TestSnapshotKeepsCommandOfSingleCommandGrant(t *testing.T) {
 	dep := newDeployment(t)
 	granted := dep.signCommand("uptime")
 	dep.fileAndApprove(granted, "bob")

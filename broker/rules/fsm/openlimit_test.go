@@ -10,7 +10,7 @@ import (
 
 // alice requests more and more hosts. Each pending request and each grant without approval takes memory on every
 // broker, and each grant also on its hosts.
-func TestThreatOnePersonsOpenRequestsStayBounded(t *testing.T) {
+func TestThreat_OpenRequestsPerUserAreBounded(t *testing.T) {
 	for role, tier := range map[statement.RoleName]string{"db-admin": "db", "web-deploy": "web"} {
 		t.Run(string(role), func(t *testing.T) {
 			dep := newDeployment(t)

@@ -217,7 +217,7 @@ func windowsOf(dep *deployment, d broker.Dossier) map[string]oracle.Window {
 	return said
 }
 
-func TestRandomPoliciesAndRequestsAgreeWithAnOracle(t *testing.T) {
+func TestDecisionsOnRandomPoliciesAndRequestsMatchReferenceModel(t *testing.T) {
 	runs := 10_000
 	if !soak.On {
 		runs = 400

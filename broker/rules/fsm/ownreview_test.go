@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheOnlyAdminClosesTheirOwnSessionAndAlertFromRules9(t *testing.T) {
+func TestSoleAdminMayCloseOwnBreakGlassSessionAndItsAlert(t *testing.T) {
 	for _, rules := range []int{8, 9} {
 		dep := newDeploymentUnder(t, rules)
 		dep.accept(dep.signRevision(func(doc *policy.Document) { doc.Auditors = []statement.Person{"dave"} }))

@@ -55,7 +55,7 @@ func (dep *deployment) signPasskeyBlock(of statement.Person) statement.Proof {
 		Keys: []statement.Key{brokertest.Passkey(of).Key()}}, key("dave"))
 }
 
-func TestTapBeyondTheRolesNumberLeavesTheSSHKey(t *testing.T) {
+func TestApproverCanStillUseSSHKeyOnceRoleAcceptsNoMorePasskeys(t *testing.T) {
 	dep := newWithPasskeys(t, 2, 1)
 	request := dep.requestAndTap("bob")
 	dep.reload()
@@ -67,7 +67,7 @@ func TestTapBeyondTheRolesNumberLeavesTheSSHKey(t *testing.T) {
 	dep.fileFor(dep.signApproval("carol", request), "DecisionFiled", "RequestApproved", "GrantOpened", "CertificateIssued")
 }
 
-func TestPasskeyDeniesAndRevokesForARoleThatTakesNone(t *testing.T) {
+func TestPasskeyCanDenyAndRevokeEvenIfRoleForbidsPasskeyApproval(t *testing.T) {
 	dep := newWithPasskeys(t, 1, 0)
 	request := dep.requestAndTap()
 	dep.refuseWith("passkey-not-taken", dep.tap("bob", statement.Approve, request))
@@ -76,7 +76,7 @@ func TestPasskeyDeniesAndRevokesForARoleThatTakesNone(t *testing.T) {
 		Grant: grantOf(dep.openGrant())}, brokertest.Passkey("carol")), "GrantRevoked")
 }
 
-func TestRevisionTakesBackWhatPasskeysApproved(t *testing.T) {
+func TestRevisionThatRestrictsPasskeysInvalidatesTheirApprovals(t *testing.T) {
 	takes := func(n int) func(*policy.Document) {
 		return changeRole("db-admin", func(r *policy.Role) { r.Passkeys = n })
 	}
@@ -112,7 +112,7 @@ func TestRevisionTakesBackWhatPasskeysApproved(t *testing.T) {
 	}
 }
 
-func TestHooksApprovalIsNoFurtherTap(t *testing.T) {
+func TestPasskeyLimitAlsoAppliesToApprovalsThatAWebhookRequires(t *testing.T) {
 	dep := newWithPasskeys(t, 2, 2)
 	request := dep.requestAndTap("bob", "carol")
 	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
@@ -125,7 +125,7 @@ func TestHooksApprovalIsNoFurtherTap(t *testing.T) {
 	}
 }
 
-func TestBlockedPasskeyEndsWhatItApproved(t *testing.T) {
+func TestBlockingPasskeyRevokesGrantsThatItApproved(t *testing.T) {
 	dep := newWithPasskeys(t, 1, 1)
 	bySSHKey := dep.openGrant()
 	dep.now++
@@ -142,7 +142,7 @@ func TestBlockedPasskeyEndsWhatItApproved(t *testing.T) {
 }
 
 // A broker of release 0.2.0 cannot read these, and records nothing of them.
-func TestPasskeysLeaveNoEventUnderRules5(t *testing.T) {
+func TestPasskeysAreRefusedAndNotLoggedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	request := dep.requestAndTap()
 	for _, p := range []statement.Proof{dep.tap("bob", statement.Deny, request), dep.signPasskeyBlock("bob"),
@@ -153,7 +153,7 @@ func TestPasskeysLeaveNoEventUnderRules5(t *testing.T) {
 	}
 }
 
-func TestThreatPageDeclinesNoRevision(t *testing.T) {
+func TestThreat_PasskeyCannotDeclinePolicyProposal(t *testing.T) {
 	dep := newWithPasskeys(t, 1, 0)
 	dep.accept(dep.signRevision(threeStewards(2)))
 	proposed := signPolicy(t, dep.draftRenewed(30), "frank")

@@ -11,7 +11,7 @@ import (
 )
 
 // dave enrols or removes a host at the moment in which a revision replaces him.
-func TestAnOperatorRacesTheRevisionThatPinsTheirHosts(t *testing.T) {
+func TestHostEnrolmentAndConcurrentReplacementOfOperatorCannotBothSucceed(t *testing.T) {
 	start := func(t *testing.T, rules int, delay statement.Seconds) *deployment {
 		dep := newDeploymentUnder(t, rules)
 		dep.accept(dep.signRevision(func(doc *policy.Document) {

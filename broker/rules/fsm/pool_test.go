@@ -115,7 +115,7 @@ func addPoolEvents(dep *deployment) {
 	dep.dropSilent("web-1")
 }
 
-func TestAPoolAdmitsOnlyWhatStewardsSigned(t *testing.T) {
+func TestPoolEnrolmentMustMatchPoolSettingsInPolicy(t *testing.T) {
 	dep := newPool(t)
 	for code, spoil := range map[broker.Code]func(*statement.HostToken){
 		"pool-missing": func(token *statement.HostToken) { token.Pool = "db" },
@@ -152,7 +152,7 @@ func TestAPoolAdmitsOnlyWhatStewardsSigned(t *testing.T) {
 	dep.wantSameFromSnapshot()
 }
 
-func TestNoOtherHostHasANameOfAPool(t *testing.T) {
+func TestHostOutsideAPoolCannotUseANameReservedForThePool(t *testing.T) {
 	dep := newPool(t)
 	dep.wantCode("name-of-pool", dep.signEnrolment("web-9", "db"))
 	for _, address := range []string{"web-9", "web-9.", "web-9:2222", "[web-9]:2222"} {
@@ -196,7 +196,7 @@ func TestAnInstanceEnrolsOnlyUnderItsOwnNameAndKey(t *testing.T) {
 	dep.accept(dep.signEnrolmentWith("web-i-1", "vm", token), fromPool)
 }
 
-func TestAHostOfAPoolStaysTheSameHost(t *testing.T) {
+func TestPoolHostKeepsItsStateWhenItRenewsItsEnrolmentOrRejoins(t *testing.T) {
 	dep := newPool(t)
 	dep.accept(dep.signPoolEnrolment("web-1", "web-1"), fromPool)
 	first, _ := dep.state.Host("web-1")
@@ -224,7 +224,7 @@ func TestAHostOfAPoolStaysTheSameHost(t *testing.T) {
 	dep.wantCode("report-number-passed", old)
 }
 
-func TestARenewalLeavesTheFirstTokenUsed(t *testing.T) {
+func TestFirstTokenOfPoolHostCannotBeReusedAfterHostRenewsIt(t *testing.T) {
 	dep := newPool(t)
 	first := dep.sign(dep.draftPoolToken("web-1"), key("pool"))
 	dep.accept(dep.signEnrolmentWith("web-1", "web-1", first), fromPool)
@@ -244,7 +244,7 @@ func (dep *deployment) signPoolRemoval(name statement.HostName, machine string) 
 		Identity: publicKeyOf(machine + " identity"), Why: "compromised"}, key("dave"))
 }
 
-func TestADroppedHostThatWasRemovedDoesNotReturn(t *testing.T) {
+func TestHostThatLeftItsPoolCannotRejoinAfterOperatorRemovesIt(t *testing.T) {
 	dep := newPool(t)
 	token := dep.sign(dep.draftPoolToken("web-1"), key("pool"))
 	dep.accept(dep.signEnrolmentWith("web-1", "web-1", token), fromPool)
@@ -259,7 +259,7 @@ func TestADroppedHostThatWasRemovedDoesNotReturn(t *testing.T) {
 	dep.wantSameFromSnapshot()
 }
 
-func TestALateDropMissesTheNextMachineOfThatName(t *testing.T) {
+func TestLateRemovalOfSilentPoolHostDoesNotAffectNewHostWithSameName(t *testing.T) {
 	dep := newPool(t)
 	dep.accept(dep.signPoolEnrolment("web-1", "old"), fromPool)
 	dep.dropSilent("web-1")
@@ -271,7 +271,7 @@ func TestALateDropMissesTheNextMachineOfThatName(t *testing.T) {
 	dep.wantCode("pool-name-taken", dep.signPoolEnrolment("web-1", "old"), fromPool)
 }
 
-func TestARevisionDropsTheHostsThatItNoLongerAdmits(t *testing.T) {
+func TestRevisionRemovesPoolHostsThatItNoLongerAdmits(t *testing.T) {
 	for code, narrow := range map[broker.Code]func(*policy.Document){
 		"pool-missing":         func(doc *policy.Document) { doc.Pools = nil },
 		"pool-name-outside":    changePool(func(p *policy.Pool) { p.Names = "web-eu-*" }),
@@ -302,7 +302,7 @@ func TestARevisionRelabelsTheHostsOfAPool(t *testing.T) {
 	dep.wantSameFromSnapshot()
 }
 
-func TestDroppedHostsAreForgotten(t *testing.T) {
+func TestFormerPoolHostsAreForgottenAfterAWeekOrIfThereAreTooMany(t *testing.T) {
 	dep := newPool(t)
 	tokens := len(dep.state.tokens)
 	for i := range maxDroppedHosts {
@@ -323,7 +323,7 @@ func TestDroppedHostsAreForgotten(t *testing.T) {
 	}
 }
 
-func TestPoolsNeedRules6(t *testing.T) {
+func TestPoolsAreRefusedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	dep.wantCode("rules-too-old", dep.signRevision(addPool))
 	dep.wantCode("rules-too-old", dep.signPoolEnrolment("web-1", "web-1"), fromPool)

@@ -10,7 +10,7 @@ import (
 )
 
 // The oracle is the full check of the token, which brokers of 0.3.0 make for every host.
-func TestARevisionOpensOnlyTheTokensThatItAffects(t *testing.T) {
+func TestRevisionRechecksOnlyPoolTokensThatItAffects(t *testing.T) {
 	changeMachine := func(change func(*policy.Machine)) func(*policy.Document) {
 		return func(doc *policy.Document) {
 			if machine, listed := doc.Machines["web-vm"]; listed {

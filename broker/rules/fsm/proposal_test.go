@@ -81,7 +81,7 @@ func TestAProposalCollectsSignaturesUntilItIsAdopted(t *testing.T) {
 	}
 }
 
-func TestOnlyACurrentStewardProposesAndOnlyUnderRules6(t *testing.T) {
+func TestOnlyACurrentStewardMayProposeARevision(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		threeStewards(2)(doc)
@@ -106,7 +106,7 @@ func TestOnlyACurrentStewardProposesAndOnlyUnderRules6(t *testing.T) {
 	dep.fileFor(signPolicy(t, next, "dave"), "PolicyAdopted")
 }
 
-func TestAProposalThatEndedCannotBeFiledAgain(t *testing.T) {
+func TestEndedPolicyProposalCannotBeResubmitted(t *testing.T) {
 	for how, end := range map[string]func(*deployment, statement.Proof){
 		"withdrawn": func(dep *deployment, p statement.Proof) {
 			if !dep.fileFor(dep.signDenial("dave", p), "RevisionDeclined")[0].(*event.RevisionDeclined).Withdrawn {
@@ -140,7 +140,7 @@ func TestAProposalThatEndedCannotBeFiledAgain(t *testing.T) {
 	}
 }
 
-func TestAnotherRevisionOvertakesAProposal(t *testing.T) {
+func TestAdoptingAnotherRevisionCancelsPendingProposal(t *testing.T) {
 	dep := newDeploymentUnder(t, feature.RefusingPolicyRaces-1) // which record a fork
 	dep.accept(dep.signRevision(threeStewards(2)))
 	slow := dep.draftRenewed(30)

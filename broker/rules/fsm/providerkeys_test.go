@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOnlyNewSoundKeysOfANamedAddressAreRecorded(t *testing.T) {
+func TestUpdateOfProviderKeysIsIgnoredIfUnchangedInvalidOrFromWrongURL(t *testing.T) {
 	dep := newDirectory(t, nil)
 	k1 := tokenKey("k1").public()
 	k2 := tokenKey("k2").public()
@@ -27,7 +27,7 @@ func TestOnlyNewSoundKeysOfANamedAddressAreRecorded(t *testing.T) {
 	wantKinds(t, dep.listKeys("k1", "k2").Events, "ProviderKeysChanged")
 }
 
-func TestAWithdrawnKeyStaysForWhatItProved(t *testing.T) {
+func TestWithdrawnProviderKeyStaysValidOnlyForExistingGrants(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
 	granted := dep.grantOps(zoe.requests())
@@ -52,7 +52,7 @@ func TestAWithdrawnKeyStaysForWhatItProved(t *testing.T) {
 }
 
 // Approvers and hosts fetch the provider's keys themselves, and would find none for these statements.
-func TestNothingPendingRestsOnAWithdrawnKey(t *testing.T) {
+func TestWithdrawnProviderKeyInvalidatesPendingRequestsAndApprovals(t *testing.T) {
 	dep := newDirectory(t, nil)
 	old := dep.join("max", "dba").requests()
 	lena := dep.join("lena", "leads")
@@ -72,7 +72,7 @@ func TestNothingPendingRestsOnAWithdrawnKey(t *testing.T) {
 	}
 }
 
-func TestGrantsOutlastAMoveOfTheirIssuersKeys(t *testing.T) {
+func TestGrantsSurviveChangeOfProviderKeysURL(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
 	granted := dep.grantOps(zoe.requests())
@@ -108,7 +108,7 @@ func TestGrantsOutlastAMoveOfTheirIssuersKeys(t *testing.T) {
 	}
 }
 
-func TestKeysAndBlocksOutlastARestore(t *testing.T) {
+func TestProviderKeysAndBlocksOfSSOUsersSurviveARestore(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
 	blocked := dep.join("max", "dba")

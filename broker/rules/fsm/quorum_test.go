@@ -57,7 +57,7 @@ func TestFallbackApproversCountAfterTheirDelay(t *testing.T) {
 	}
 }
 
-func TestAnApprovalCountsUntilItsNotAfter(t *testing.T) {
+func TestApprovalExpiresAtItsNotAfterTime(t *testing.T) {
 	dep := newDeploymentWith(t, quorumOf(part(2, "approvers")))
 	p := dep.signRequestWith(func(r *statement.Request) { r.Expires = dep.now.Add(3600) })
 	dep.accept(p)

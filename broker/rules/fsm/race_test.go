@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/protocol/feature"
 )
 
-func TestTheLoserOfARaceLeavesNoTrace(t *testing.T) {
+func TestSecondOfTwoConcurrentRevisionsIsRefusedAndNotLogged(t *testing.T) {
 	dep := newDeployment(t)
 	winner := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
 	loser := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7201 }))

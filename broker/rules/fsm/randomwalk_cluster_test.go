@@ -224,7 +224,7 @@ func modelAgreesOnCluster(w *randomWalk) error {
 	return nil
 }
 
-func TestTheClusterModelAgreesInRandomHistories(t *testing.T) {
+func TestClusterMembershipMatchesReferenceModelInRandomHistories(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newRandomWalk(rt)
 		w.clusterOnly = true

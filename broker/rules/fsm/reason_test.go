@@ -15,7 +15,7 @@ import (
 
 // testdata/rules4_texts has what release 0.1.0 wrote. Whoever changes a text or a hint of today adds the old one to
 // rules4Wordings. Rules 4 write a code that 0.1.0 did not have by its name, as 0.2.0 does.
-func TestRules4WriteTheTextsOfTheirRelease(t *testing.T) {
+func TestOldRulesKeepRefusalTextsOfTheFirstRelease(t *testing.T) {
 	codes, err := os.ReadFile("../../protocol/refusal/testdata/codes")
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestRules4WriteTheTextsOfTheirRelease(t *testing.T) {
 	}
 }
 
-func TestOnlyFrozenTextsThatDifferAreListed(t *testing.T) {
+func TestLegacyRefusalTextsAllDifferFromCurrentOnes(t *testing.T) {
 	for code, frozen := range rules4Wordings {
 		today := broker.Reason{Code: code}.WordedBy(4, nil)
 		if (frozen.Text != "" && frozen.Text == today.Text) || (frozen.Hint != "" && frozen.Hint == today.Hint) {
@@ -47,7 +47,7 @@ func TestOnlyFrozenTextsThatDifferAreListed(t *testing.T) {
 	}
 }
 
-func TestRules4RecordTextsAndLaterRulesCodes(t *testing.T) {
+func TestRefusalsAreLoggedAsErrorCodesExceptUnderOldRules(t *testing.T) {
 	refusal := broker.Refuse(broker.Denied, "approvals-missing-ignored", 1,
 		broker.Refuse(broker.Denied, "decision-not-approver", "eve", "root", errors.New("a free text")))
 	for rules, want := range map[int]string{

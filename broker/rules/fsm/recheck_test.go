@@ -58,7 +58,7 @@ func (dep *deployment) openExtended(at statement.Time, overlaps bool) (grants, e
 	return grants, extensions
 }
 
-func TestARevisionEndsExtensionsWithTheirGrant(t *testing.T) {
+func TestRevisionThatEndsGrantAlsoEndsItsExtensions(t *testing.T) {
 	underRules8And9(t, "the approver leaves", func(t *testing.T, dep *deployment, isNew bool) {
 		grants, extensions := dep.openExtended(0, false)
 		dep.reviseDBAdmin(func(r *policy.Role) { r.Approvals.From = []policy.Name{"carol"} })
@@ -102,7 +102,7 @@ func TestARevisionEndsExtensionsWithTheirGrant(t *testing.T) {
 	})
 }
 
-func TestARefusedStartEndsExtensionsWithTheirGrant(t *testing.T) {
+func TestScheduledGrantRefusedAtStartAlsoEndsItsExtensions(t *testing.T) {
 	for name, overlaps := range map[string]bool{"one after the other": false, "at the same time": true} {
 		underRules8And9(t, "without TOTP, "+name, func(t *testing.T, dep *deployment, isNew bool) {
 			grants, extensions := dep.openExtended(dep.now.Add(600), overlaps)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAnchorsAreTakenFromRules6On(t *testing.T) {
+func TestReportsOfRecordingHashesAreRefusedUnderOldRules(t *testing.T) {
 	recorded := statement.Report{What: statement.SessionRecorded, Service: "sshd", Account: "root", Session: "s-1",
 		Anchor: &statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26)), Pieces: 1, Newest: statement.Hash{1}}}
 	dep := newDeploymentUnder(t, 4)

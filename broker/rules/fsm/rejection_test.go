@@ -28,7 +28,7 @@ func newReviewedDeployment(t tester, rules int) *deployment {
 	return dep
 }
 
-func TestARemovalInAReviewRefusesThatUserThatRoleUntilTheyAreKept(t *testing.T) {
+func TestUserRemovedInAccessReviewCannotRequestRoleUntilReinstated(t *testing.T) {
 	dep := newReviewedDeployment(t, 11)
 	dep.accept(dep.signAnswer("db-admin", "alice", false))
 	dep.reload()
@@ -40,7 +40,7 @@ func TestARemovalInAReviewRefusesThatUserThatRoleUntilTheyAreKept(t *testing.T) 
 	dep.openGrant()
 }
 
-func TestARemovalInAReviewEndsWhatHasNotStarted(t *testing.T) {
+func TestUserRemovedInAccessReviewLosesPendingRequestsAndScheduledGrants(t *testing.T) {
 	dep := newReviewedDeployment(t, 11)
 	active := dep.openGrant()
 	extension := dep.signExtension(active)
@@ -67,14 +67,14 @@ func TestARemovalInAReviewEndsWhatHasNotStarted(t *testing.T) {
 	dep.accept(dep.signApproval("bob", otherRole))
 }
 
-func TestARemovalInAReviewRefusesAPreapprovedUser(t *testing.T) {
+func TestUserRemovedInAccessReviewIsRefusedEvenIfPreapproved(t *testing.T) {
 	dep := newReviewedDeployment(t, 11)
 	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "alice"}} })))
 	dep.accept(dep.signAnswer("db-admin", "alice", false))
 	dep.refuseWith("eligibility-removed", dep.signRequest("alice", "db-admin", "db1"))
 }
 
-func TestARemovalInAReviewLocksNobodyOutOfEmergencyAndAdminRoles(t *testing.T) {
+func TestUserRemovedInAccessReviewCanStillUseEmergencyAndAdminRoles(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		changeRole("db-admin", func(r *policy.Role) {
@@ -98,7 +98,7 @@ func TestARemovalInAReviewLocksNobodyOutOfEmergencyAndAdminRoles(t *testing.T) {
 	dep.accept(dep.sign(duty, key("erin")))
 }
 
-func TestARemovalInAReviewOutlastsPruningWhileAnSSOGroupGivesTheRole(t *testing.T) {
+func TestUserRemovedInAccessReviewIsRefusedEvenIfSSOGroupIsEligible(t *testing.T) {
 	eligible := func(names ...policy.Name) func(*policy.Document) {
 		return changeRole("ops", func(r *policy.Role) { r.Eligible = names })
 	}
@@ -116,7 +116,7 @@ func TestARemovalInAReviewOutlastsPruningWhileAnSSOGroupGivesTheRole(t *testing.
 	dep.refuseWith("eligibility-removed", zoe.requests())
 }
 
-func TestRenewingAnExpiredEligibilityUndoesARemovalInAReview(t *testing.T) {
+func TestRenewingExpiredEligibilityReinstatesUserRemovedInAccessReview(t *testing.T) {
 	dep := newReviewedDeployment(t, 11)
 	renew := func() {
 		dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
@@ -134,7 +134,7 @@ func TestRenewingAnExpiredEligibilityUndoesARemovalInAReview(t *testing.T) {
 }
 
 // Brokers of release 0.7.0 keep no answers in their state, and all brokers must agree after the rules are raised.
-func TestAnAnswerFromBeforeRules11StaysAdvice(t *testing.T) {
+func TestAccessReviewAnswerGivenBeforeClusterUpgradeIsNotEnforced(t *testing.T) {
 	dep := newReviewedDeployment(t, 10)
 	dep.accept(dep.signRequest("alice", "db-admin", "db2"))
 	dep.fileFor(dep.signAnswer("db-admin", "alice", false), "EligibilityReviewed")

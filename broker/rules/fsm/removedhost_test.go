@@ -34,7 +34,7 @@ func (dep *deployment) signHostKeys(name statement.HostName, to string) statemen
 		HostKeys: []statement.Key{publicKeyOf(to)}})
 }
 
-func TestRefusedRemovals(t *testing.T) {
+func TestInvalidOrUnauthorizedHostRemovalIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		make     func(dep *deployment) statement.Proof
 		kind     broker.Kind
@@ -79,14 +79,14 @@ func TestRefusedRemovals(t *testing.T) {
 	}
 }
 
-func TestAHostIsRemovedUnderAnExpiredPolicy(t *testing.T) {
+func TestHostCanBeRemovedUnderExpiredPolicy(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.now = dep.chain.Current().Expires.Add(1)
 	dep.accept(dep.signRemoval("dave", "db1"))
 }
 
 // Only the name of a removed host is free again, whatever is on its disk.
-func TestThreatARemovedHostsTokenAndIdentityStayTaken(t *testing.T) {
+func TestThreat_RemovedHostsTokenAndIdentityKeyCannotBeReused(t *testing.T) {
 	dep := newFourBrokers(t)
 	token := dep.signToken("db3", "db", "dave")
 	enrolled := dep.signEnrolmentWith("db3", "db3", token)
@@ -139,7 +139,7 @@ func TestThreatARemovedHostsTokenAndIdentityStayTaken(t *testing.T) {
 }
 
 // Until then its token or an earlier grant could still open something.
-func TestARemovedHostIsDroppedWhenItsTokenAndGrantsAreOver(t *testing.T) {
+func TestRemovedHostIsForgottenOnceItsTokenAndGrantsExpire(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.accept(dep.signRemoval("dave", "db1"))
 	former, held := dep.state.RemovedHost(publicKeyOf("db1 identity"))
@@ -171,7 +171,7 @@ func (dep *deployment) sequence(name statement.HostName) uint64 {
 	return host.Sequence
 }
 
-func TestAHostHasTheHostKeysThatItReportedLast(t *testing.T) {
+func TestReportedHostKeysReplaceEarlierOnes(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.signHostKeys("db1", "db1 host key again")
 	dep.accept(p)
@@ -189,7 +189,7 @@ func TestAHostHasTheHostKeysThatItReportedLast(t *testing.T) {
 }
 
 // Hosts and people check a removal later by the policy revision that its operator used.
-func TestARemovalStaysValidWhenItsOperatorLeaves(t *testing.T) {
+func TestHostRemovalStaysValidAfterItsOperatorLeaves(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.signRemoval("dave", "db1")
 	byAlice := dep.signRemoval("alice", "db1")
@@ -211,7 +211,7 @@ func TestARemovalStaysValidWhenItsOperatorLeaves(t *testing.T) {
 }
 
 // The agent makes another enrolment if it died before it had the answer.
-func TestAHostEnrolsAgainAfterALostAnswer(t *testing.T) {
+func TestRetriedEnrolmentReturnsOriginalResult(t *testing.T) {
 	dep := newFourBrokers(t)
 	token := dep.signToken("db3", "db", "dave")
 	first := dep.accept(dep.signEnrolmentWith("db3", "db3", token))

@@ -90,7 +90,7 @@ func TestARestoreEndsAllRequestsAndGrants(t *testing.T) {
 	}()))
 }
 
-func TestRefusedRestores(t *testing.T) {
+func TestInvalidOrUnauthorizedRestoreIsRefused(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.openGrant()
 	for why, try := range map[string]struct {
@@ -152,7 +152,7 @@ func TestRefusedRestores(t *testing.T) {
 }
 
 // The signed statement stays in files, where others can find it.
-func TestARestoreWorksOnce(t *testing.T) {
+func TestSignedRestoreCannotBeReplayed(t *testing.T) {
 	dep := newDeployment(t)
 	restored := dep.signRestore("dave", nil)
 	first := dep.accept(restored)
@@ -198,7 +198,7 @@ func TestARestoreSetsTimeToTheOperatorsClock(t *testing.T) {
 
 // alice's grant was revoked after the backup was made. The statements that proved it still exist, but the revocation is
 // lost.
-func TestStatementsFromBeforeARestoreAreVoid(t *testing.T) {
+func TestMessagesSignedBeforeRestoreCannotBeReplayed(t *testing.T) {
 	dep := newDeployment(t)
 	asked := dep.signRequest("alice", "db-admin", "db1")
 	dep.accept(asked)
@@ -245,7 +245,7 @@ func TestStatementsFromBeforeARestoreAreVoid(t *testing.T) {
 }
 
 // Disks that operators added or removed in the old cluster stay out.
-func TestTheBrokersOfThePolicyFoundAnEpoch(t *testing.T) {
+func TestRestoreResetsClusterMembersToBrokersInPolicy(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.accept(dep.signBrokerAdded("dave", "b2", disk("b2"), false))
 	dep.accept(dep.signBrokerRemoved("dave", "b1", ""))
@@ -266,7 +266,7 @@ func TestTheBrokersOfThePolicyFoundAnEpoch(t *testing.T) {
 	dep.wantMemberships(map[string]Membership{"b3": Removed, "b3/b3": Voter, "b4": Listed, "b5/b5": Voter})
 }
 
-func TestRestoreFollows(t *testing.T) {
+func TestRestoresAreOrderedByTheirNumberAndThenBySigningTime(t *testing.T) {
 	at := func(epoch uint64, created statement.Time) statement.Restore {
 		return statement.Restore{Epoch: epoch, Head: statement.Head{Created: created}}
 	}
@@ -288,7 +288,7 @@ func TestRestoreFollows(t *testing.T) {
 	}
 }
 
-func TestCheckRestore(t *testing.T) {
+func TestRestoreMustBeSignedByACurrentOperator(t *testing.T) {
 	dep := newDeployment(t)
 	if r, err := broker.CheckRestore(dep.chain, dep.signRestore("dave", nil)); err != nil ||
 		r.RestoredHead().Size != dep.state.Index() {

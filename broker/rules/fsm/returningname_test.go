@@ -27,7 +27,7 @@ func (dep *deployment) enrolYann(held string) {
 		Sealed: []byte("sealed"), First: "123456"}, key(held)), withChecks(rightCode(100)))
 }
 
-func TestAReturningNameKeepsItsTOTPSecretOnlyWithAnOldKey(t *testing.T) {
+func TestUserAddedAgainKeepsTOTPSecretOnlyIfTheyHaveAFormerKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		keys  []string // in each revision after the enrolment with "laptop"
 		keeps bool
@@ -64,7 +64,7 @@ func TestAReturningNameKeepsItsTOTPSecretOnlyWithAnOldKey(t *testing.T) {
 	}
 }
 
-func TestTopicsOfANamesOldKeys(t *testing.T) {
+func TestFormerKeyLookupSkipsOnlyIrrelevantRevisions(t *testing.T) {
 	d := brokertest.New(t, nil)
 	old := d.Chain.Current().People["mallory"].Keys
 	topictest.Compare(d, func(c policy.Chain) any { return lastUserHeld(c, "mallory", old) },

@@ -118,7 +118,7 @@ func emergencyRole(_ *policy.Document, r *policy.Role) {
 	r.PlainKey = true
 }
 
-func TestAnEmergencyRoleOpensAtOnceAndDemandsAReview(t *testing.T) {
+func TestEmergencyRoleIsGrantedAtOnceAndRequiresReview(t *testing.T) {
 	dep := newDeploymentWith(t, emergencyRole)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	d, err := dep.file(p)
@@ -146,14 +146,14 @@ func TestAnEmergencyRoleOpensAtOnceAndDemandsAReview(t *testing.T) {
 	}
 }
 
-func TestAnAuditorMayReviewAnEmergency(t *testing.T) {
+func TestAuditorMayReviewEmergencyGrant(t *testing.T) {
 	dep := newDeploymentWith(t, emergencyRole)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	dep.accept(p)
 	dep.accept(dep.signReview("frank", p))
 }
 
-func TestAPolicyAnswersARenewal(t *testing.T) {
+func TestRequestToRenewEligibilityClosesOncePolicyExtendsItFarEnough(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
 		r.Eligible = []policy.Name{"erin"}
 		r.Dated = []policy.Eligibility{{Who: "alice", Until: startTime.Add(statement.Day)}}
@@ -185,7 +185,7 @@ func TestAPolicyAnswersARenewal(t *testing.T) {
 	}
 }
 
-func TestConditionsUseTheProposersChecks(t *testing.T) {
+func TestRolesConditionsOnNetworkHoursAndWebhookUseTheLeadersChecks(t *testing.T) {
 	key := publicKeyOf("hook")
 	cases := map[string]struct {
 		role   func(*policy.Role)
@@ -231,7 +231,7 @@ func TestConditionsUseTheProposersChecks(t *testing.T) {
 	}
 }
 
-func TestAHookDemandsMoreApprovals(t *testing.T) {
+func TestHookCanRequireAdditionalApprovals(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
 		r.Hook = &policy.Hook{URL: "https://hook/", Key: publicKeyOf("hook")}
 	})
@@ -254,7 +254,7 @@ func TestAHookDemandsMoreApprovals(t *testing.T) {
 
 // Hosts compute the window from the quorum, without the further approvals that a hook demands. Once that window is
 // over, no approval helps, and the person may request the role again.
-func TestARequestExpiresWithTheWindowOfItsQuorum(t *testing.T) {
+func TestRequestAwaitingApprovalsRequiredByWebhookExpiresWithItsWindow(t *testing.T) {
 	allow := withChecks(broker.ProposerChecks{Hook: &broker.HookVerdict{Evaluation: "e2"}})
 	more := withChecks(broker.ProposerChecks{Hook: &broker.HookVerdict{Evaluation: "e1", More: 1}})
 	hooked := func(doc *policy.Document, r *policy.Role) {
@@ -322,7 +322,7 @@ func TestARequestExpiresWithTheWindowOfItsQuorum(t *testing.T) {
 
 // A policy adds networks, hours or a hook to a role. It does not open requests from before, because nobody checked
 // them.
-func TestThreatAPolicyOpensNoGrantWithoutTheProposersChecks(t *testing.T) {
+func TestThreat_RevisionDoesNotGrantRequestsNeverCheckedForItsNewConditions(t *testing.T) {
 	for name, limit := range map[string]func(*policy.Role){
 		"networks": func(r *policy.Role) { r.Networks = []string{"10.0.0.0/8"} },
 		"hours": func(r *policy.Role) {
@@ -362,7 +362,7 @@ func TestAGrantCarriesTheGroupsOfItsRole(t *testing.T) {
 	}
 }
 
-func TestALiveGrantLosesWhatItsRoleLoses(t *testing.T) {
+func TestActiveGrantLosesPermissionsRemovedFromItsRole(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.openGrant()
 	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {

@@ -28,7 +28,7 @@ func walkAcrossRules11(t *rapid.T, dep *deployment, step func()) {
 	}
 }
 
-func TestReviewAnswersAgreeWithTheOracle(t *testing.T) {
+func TestAccessReviewOutcomesMatchReferenceModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		dep := newDeploymentUnder(t, 10)
 		dep.skipDigests = true
@@ -72,7 +72,7 @@ func TestReviewAnswersAgreeWithTheOracle(t *testing.T) {
 	})
 }
 
-func TestReturningNamesAgreeWithTheOracle(t *testing.T) {
+func TestTOTPSecretOfUserAddedAgainIsKeptOrDeletedAsInReferenceModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		dep := newDeploymentUnder(t, 10)
 		dep.skipDigests = true

@@ -9,7 +9,7 @@ import (
 )
 
 // Brokers of release 0.3.0 refuse a name with a dot without an event, so under their rules every broker must.
-func TestDottedNamesNeedRules7(t *testing.T) {
+func TestUserNamesWithDotsAreRefusedUnderOldRules(t *testing.T) {
 	const name = "mallory.smith"
 	dep := newDeploymentUnder(t, 6)
 	listsUser := func(doc *policy.Document) {
@@ -47,7 +47,7 @@ func TestDottedNamesNeedRules7(t *testing.T) {
 }
 
 // Brokers of release 0.3.0 refuse an unknown field without an event, and leave the report's number unused.
-func TestFieldsForFactsNeedRules7(t *testing.T) {
+func TestNewerFieldsInReportsAndRestoresAreRefusedUnderOldRules(t *testing.T) {
 	const later = `{"later":[1]}`
 	for what, r := range map[string]statement.Report{
 		"an end that is ahead":  {What: statement.GrantEnded, Order: statement.Ahead},

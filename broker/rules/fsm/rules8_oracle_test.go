@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestExtensionsAgreeWithTheOracle(t *testing.T) {
+func TestGrantExtensionsMatchReferenceModel(t *testing.T) {
 	type grant struct {
 		*oracle.Extended
 		request statement.Proof
@@ -58,7 +58,7 @@ func TestExtensionsAgreeWithTheOracle(t *testing.T) {
 	})
 }
 
-func TestDemandsOfAHookAgreeWithTheOracle(t *testing.T) {
+func TestExtraApprovalsRequiredByHookMatchReferenceModel(t *testing.T) {
 	for _, requester := range []statement.Person{"alice", "bob"} {
 		for demanded := 1; demanded <= 3; demanded++ {
 			dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
@@ -74,7 +74,7 @@ func TestDemandsOfAHookAgreeWithTheOracle(t *testing.T) {
 	}
 }
 
-func TestBlockableKeysAgreeWithTheOracle(t *testing.T) {
+func TestSameKeysCanBeBlockedAsInReferenceModel(t *testing.T) {
 	dep := newDeploymentWithStewards(t, 2)
 	next := dep.draftRevision(func(doc *policy.Document) {
 		doc.People["erin"] = policy.PersonEntry{Keys: []statement.Key{publicKeyOf("laptop")}, Account: "erin"}
@@ -92,7 +92,7 @@ func TestBlockableKeysAgreeWithTheOracle(t *testing.T) {
 	}
 }
 
-func TestSessionsAroundARestoreAgreeWithTheOracle(t *testing.T) {
+func TestSSOSessionValidityAfterRestoreMatchesReferenceModel(t *testing.T) {
 	dep := newDirectory(t, nil)
 	sessions := map[statement.Time][]user{}
 	for second := range 3 {

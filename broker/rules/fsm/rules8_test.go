@@ -22,7 +22,7 @@ func underBothRules(t *testing.T, test func(t *testing.T, dep *deployment, isNew
 	}
 }
 
-func TestWhoeverMayRevokeMayDeny(t *testing.T) {
+func TestUserWhoMayRevokeGrantMayAlsoDenyRequest(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
 		for host, person := range map[statement.HostName]statement.Person{"db1": "bob", "db2": "dave"} {
 			p := dep.signRequest("alice", "root", host)
@@ -61,7 +61,7 @@ func (dep *deployment) extendTimes(last statement.Proof, times int) statement.Pr
 	return last
 }
 
-func TestAnExpiredGrantLeadsToItsExtension(t *testing.T) {
+func TestRevokingExpiredGrantSuggestsRevokingItsExtension(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
 		first := dep.openGrant()
 		id := dep.requestOf(first).ID
@@ -84,7 +84,7 @@ func TestAnExpiredGrantLeadsToItsExtension(t *testing.T) {
 }
 
 // Hosts report a session under the grant in which it began, so that is the grant which an alert names.
-func TestAnAlertEndsTheExtensionOfAnExpiredGrant(t *testing.T) {
+func TestAlertAboutExpiredGrantRevokesTheGrantsExtension(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
 		dep.accept(dep.signRevision(func(doc *policy.Document) {
 			changeRole("db-admin", func(r *policy.Role) {
@@ -127,7 +127,7 @@ func TestAHookCannotDemandMoreApproversThanThereAre(t *testing.T) {
 	})
 }
 
-func TestOnlyAKeyThatARevisionWouldAddCanBeBlockedEarly(t *testing.T) {
+func TestUnlistedKeyCanBeBlockedOnlyIfProposedRevisionAddsIt(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
 		block := func(of statement.Person) statement.Proof {
 			return dep.sign(statement.Block{Head: dep.head(statement.KindBlock, "dave"), Of: of,
@@ -147,7 +147,7 @@ func TestOnlyAKeyThatARevisionWouldAddCanBeBlockedEarly(t *testing.T) {
 }
 
 // A broker that has loaded a snapshot sweeps sooner than the others, so a second sweep must find nothing to drop.
-func TestOneSweepDropsAllThatAnOldExtensionKept(t *testing.T) {
+func TestPruningExtendedGrantsASecondTimeChangesNothing(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) { r.Longest = policy.MaxWindow })
 	extend := func(base statement.Proof, duration statement.Seconds) statement.Proof {
 		p := dep.signRequestWith(func(r *statement.Request) {
@@ -174,7 +174,7 @@ func TestOneSweepDropsAllThatAnOldExtensionKept(t *testing.T) {
 	}
 }
 
-func TestOneUserKeepsOnlySoManyExtendedGrants(t *testing.T) {
+func TestBrokersKeepOnlyALimitedNumberOfEachUsersExtendedGrants(t *testing.T) {
 	dep := newDeployment(t)
 	last := dep.openGrant()
 	for range maxExtendedKept + 20 {
@@ -187,7 +187,7 @@ func TestOneUserKeepsOnlySoManyExtendedGrants(t *testing.T) {
 	}
 }
 
-func TestSnapshotsKeepTheVerifiedHistory(t *testing.T) {
+func TestSnapshotCannotFakeThePolicyHistory(t *testing.T) {
 	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
 		dep.accept(dep.signRevision(changeRole("root", func(r *policy.Role) { r.Eligible = []policy.Name{"erin"} })))
 		var data bytes.Buffer

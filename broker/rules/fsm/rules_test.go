@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestACommandUnderOtherRulesIsNotDecided(t *testing.T) {
+func TestRaftCommandForAnotherRulesVersionIsNotApplied(t *testing.T) {
 	ask := func(dep *deployment) statement.Proof { return dep.signRequest("alice", "web-deploy", "web1") }
 	next := func(dep *deployment) statement.Proof { return dep.signRulesRaise("dave", event.Rules+1) }
 	cases := map[string]struct {
@@ -47,7 +47,7 @@ func TestACommandUnderOtherRulesIsNotDecided(t *testing.T) {
 	}
 }
 
-func TestANewDeploymentBeginsUnderTheNewestRules(t *testing.T) {
+func TestNewDeploymentStartsUnderTheNewestRulesVersion(t *testing.T) {
 	dep := newDeployment(t)
 	leaf := encodeEvents(t, dep.events)[0]
 	begun := fmt.Appendf(nil, `"rules":%d,"founding":1,`, event.Rules)
@@ -74,7 +74,7 @@ func TestANewDeploymentBeginsUnderTheNewestRules(t *testing.T) {
 }
 
 // Brokers of release 0.1.0 cannot read a policy with on_finding, so it is refused under their rules.
-func TestOnFindingNeedsRules5(t *testing.T) {
+func TestRoleThatReactsToHostFindingsIsRefusedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 4)
 	withholds := changeRole("web-deploy", func(r *policy.Role) { r.OnFinding = policy.OnFindingWithhold })
 	dep.refuse(broker.Invalid, dep.signRevision(withholds))
@@ -86,7 +86,7 @@ func TestOnFindingNeedsRules5(t *testing.T) {
 }
 
 // Brokers of release 0.1.0 cannot read a report of an entry, so it is refused under their rules, without an event.
-func TestEntriesNeedRules5(t *testing.T) {
+func TestBreakGlassReportsAreRefusedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 4)
 	drilled := statement.Report{What: statement.HostDrilled, Service: "pim-hostd"}
 	before := len(dep.events)
@@ -98,9 +98,9 @@ func TestEntriesNeedRules5(t *testing.T) {
 	dep.accept(dep.signReport("db1", drilled))
 }
 
-// TestAnotherReasonIsAnotherRequest from rules 5 on, for what was pending before the raise too. Under rules 4 somebody
-// has one pending request for a role on the same hosts.
-func TestAnotherReasonIsAnotherRequest(t *testing.T) {
+// TestRequestWithDifferentReasonIsNotDuplicate from rules 5 on, for what was pending before the raise too. Under rules
+// 4 somebody has one pending request for a role on the same hosts.
+func TestRequestWithDifferentReasonIsNotDuplicate(t *testing.T) {
 	dep := newDeploymentUnder(t, 4)
 	sign := func(edit func(*statement.Request)) statement.Proof {
 		r := dep.draftRequest("alice", "db-admin", "db1")
@@ -127,7 +127,7 @@ func TestAnotherReasonIsAnotherRequest(t *testing.T) {
 }
 
 // Clients of a large fleet ask which hosts have changed their keys since an event, also across an upgrade.
-func TestAChangeOfHostKeysIsRememberedAcrossRules7(t *testing.T) {
+func TestChangeOfHostKeyIsRememberedAcrossClusterUpgrade(t *testing.T) {
 	dep := newDeploymentUnder(t, 6)
 	wantRekey := func(want uint64) {
 		t.Helper()
@@ -148,7 +148,7 @@ func TestAChangeOfHostKeysIsRememberedAcrossRules7(t *testing.T) {
 }
 
 // Brokers of release 0.2.0 cannot read a policy of version 5, so it is refused under their rules, without an event.
-func TestPolicyVersion5NeedsRules6(t *testing.T) {
+func TestNewerPolicyFormatIsRefusedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	fromPostgres := changeRole("db-admin", func(r *policy.Role) { r.SudoFrom = "postgres" })
 	before := len(dep.events)

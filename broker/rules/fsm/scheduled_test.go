@@ -101,7 +101,7 @@ func TestAScheduledRequestExpiresWithItsWindow(t *testing.T) {
 	})
 }
 
-func TestRaisingTheRulesLimitsPendingScheduledRequests(t *testing.T) {
+func TestScheduledRequestsFromBeforeClusterUpgradeExpireWithTheirWindow(t *testing.T) {
 	dep := newDeploymentUnder(t, 8)
 	missed := dep.fileScheduled()
 	dep.now += 600

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheDirectoryAsksAndApproves(t *testing.T) {
+func TestSSOGroupMembersCanRequestAndApprove(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
 	lena := dep.join("lena", "leads")
@@ -38,14 +38,14 @@ func TestTheDirectoryAsksAndApproves(t *testing.T) {
 	}
 }
 
-func TestAnActiveGroupNeedsNoApproval(t *testing.T) {
+func TestPreapprovedSSOGroupNeedsNoApproval(t *testing.T) {
 	dep := newDirectory(t, func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "corp:oncall"}} })
 	if dep.accept(dep.join("zoe", "oncall").requests()).Grant == "" || dep.accept(dep.join("max", "dba").requests()).Grant != "" {
 		t.Error("want a grant for the active group alone")
 	}
 }
 
-func TestASignInCountsByTheBrokersClock(t *testing.T) {
+func TestSSOSessionValidityIsCheckedAgainstBrokersClock(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
 	dep.now = dep.now.Add(ssoSessionLength - 1)
@@ -60,7 +60,7 @@ func TestASignInCountsByTheBrokersClock(t *testing.T) {
 	}
 }
 
-func TestARequestExpiresWithTheFirstSignInThatItRestsOn(t *testing.T) {
+func TestRequestExpiresWithRequestersOrApproversSSOSession(t *testing.T) {
 	dep := newDirectory(t, nil)
 	oldAsker := dep.join("zoe", "dba")
 	oldApprover := dep.join("lena", "leads")
@@ -76,7 +76,7 @@ func TestARequestExpiresWithTheFirstSignInThatItRestsOn(t *testing.T) {
 }
 
 // Whoever is called the same as the holder of a grant, and is somebody else, is told that there is none.
-func TestThreatANamesakeGetsNothingOfAGrant(t *testing.T) {
+func TestThreat_SSOUserWithSameNameCannotAccessAnothersGrant(t *testing.T) {
 	for name, people := range map[string]func(*deployment) (holder, namesake user){
 		"a successor": func(dep *deployment) (user, user) {
 			return dep.join("zoe", "dba"), dep.logInAs("zoe@corp", "id-another", "another", "dba")
@@ -107,7 +107,7 @@ func TestThreatANamesakeGetsNothingOfAGrant(t *testing.T) {
 	}
 }
 
-func TestThreatAProvidersWordHasNoListedRights(t *testing.T) {
+func TestThreat_SSOTokenAloneDoesNotGiveTheRightsOfAListedUser(t *testing.T) {
 	dep := newDirectory(t, func(r *policy.Role) { r.Approvals.From = []policy.Name{"bob", "carol"}; r.Trusts = nil })
 	forged := func(person statement.Person) user { return dep.logInAs(person, "id-"+string(person), "forged", "dba") }
 	granted := dep.openGrant()
@@ -128,7 +128,7 @@ func TestThreatAProvidersWordHasNoListedRights(t *testing.T) {
 	dep.accept(dep.signEnd("alice", statement.Withdraw, last))
 }
 
-func TestThreatACodeOfAListedKeyDoesNotCountForAProvidersWord(t *testing.T) {
+func TestThreat_SSOLoginCannotReuseRecentTOTPCheckOfAListedUser(t *testing.T) {
 	dep := newDirectory(t, nil)
 	dep.accept(dep.signFactor("alice", "123456", ""), withChecks(rightCode(100)))
 	signIn := dep.logInAs("alice", "id-alice", "forged", "dba").signer().SignIn
@@ -142,7 +142,7 @@ func TestThreatACodeOfAListedKeyDoesNotCountForAProvidersWord(t *testing.T) {
 	}
 }
 
-func TestThreatARenameMakesNoSecondPerson(t *testing.T) {
+func TestThreat_RenamedSSOUserStillCountsAsSameUser(t *testing.T) {
 	dep := newDirectory(t, func(r *policy.Role) {
 		r.Default = 1800
 		r.Budget = policy.Budget{Time: 1800, Per: statement.Day}
@@ -164,7 +164,7 @@ func TestThreatARenameMakesNoSecondPerson(t *testing.T) {
 	dep.accept(zoe.ends(statement.Return, p))
 }
 
-func TestNobodyReviewsTheirOwnEmergencyUnderAnotherName(t *testing.T) {
+func TestRenamedSSOUserCannotReviewOwnEmergencyGrant(t *testing.T) {
 	dep := newDirectory(t, func(r *policy.Role) {
 		r.Emergency = true
 		r.PlainKey = true
@@ -182,7 +182,7 @@ func TestNobodyReviewsTheirOwnEmergencyUnderAnotherName(t *testing.T) {
 	dep.accept(dep.join("ada", "audit").reviews(p))
 }
 
-func TestPeopleOfADirectoryLeaveNothingInTheState(t *testing.T) {
+func TestSSOUsersLeaveNoStateBehindAfterGrantsExpire(t *testing.T) {
 	dep := newDirectory(t, func(r *policy.Role) { r.Budget = policy.Budget{Time: 3600, Per: statement.Day} })
 	for n := range 3 {
 		person := dep.join(fmt.Sprint("p", n), "dba")
@@ -201,7 +201,7 @@ func TestPeopleOfADirectoryLeaveNothingInTheState(t *testing.T) {
 	dep.reload()
 }
 
-func TestOlderRulesRefuseWhatTheirBrokersCannotRead(t *testing.T) {
+func TestSSOAndPoolMessagesAreRefusedUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	token := bodyOf[statement.HostToken](dep.signToken("db3", "db", "dave"))
 	token.Pool = "db"

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestReviewersAnswerForSSOUsersFromRules10(t *testing.T) {
+func TestAccessReviewCanKeepOrRemoveSSOUsers(t *testing.T) {
 	for name, c := range map[string]struct {
 		role    statement.RoleName
 		user    statement.Person

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheInboxHoldsWhatAPersonCanDecideNow(t *testing.T) {
+func TestInboxListsOnlyRequestsUserCanDecideNow(t *testing.T) {
 	dep := newDeployment(t)
 	bobs := dep.signRequest("bob", "root", "db1")
 	half := dep.signRequest("alice", "root", "db1")
@@ -40,7 +40,7 @@ func TestTheInboxHoldsWhatAPersonCanDecideNow(t *testing.T) {
 	}
 }
 
-func TestFindByTheStartOfAnID(t *testing.T) {
+func TestRequestsAndGrantsAreFoundByIDPrefix(t *testing.T) {
 	dep := newDeployment(t)
 	grant := dep.openGrant()
 	pending := dep.signRequest("alice", "root", "db1")
@@ -77,7 +77,7 @@ func TestFindByTheStartOfAnID(t *testing.T) {
 	}
 }
 
-func TestEndedRequestsAreDroppedAfterAnHour(t *testing.T) {
+func TestEndedRequestsAreForgottenAfterAnHour(t *testing.T) {
 	dep := newDeployment(t)
 	grant := dep.openGrant()
 	denied := dep.signRequest("alice", "root", "db1")
@@ -112,7 +112,7 @@ func TestEndedRequestsAreDroppedAfterAnHour(t *testing.T) {
 	}
 }
 
-func TestTheStateKeepsOnlyWhatIsLive(t *testing.T) {
+func TestStateDoesNotGrowWithExpiredGrants(t *testing.T) {
 	dep := resumeDeployment(t)
 	for range 200 {
 		dep.accept(dep.signRequest("erin", "web-deploy", "web1"))
@@ -127,7 +127,7 @@ func TestTheStateKeepsOnlyWhatIsLive(t *testing.T) {
 	}
 }
 
-func TestEvolveDoesNotChangeWhatReadersHave(t *testing.T) {
+func TestApplyingEventsDoesNotMutateReadersCopies(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "root", "db1")
 	dep.accept(p)
@@ -144,7 +144,7 @@ func TestEvolveDoesNotChangeWhatReadersHave(t *testing.T) {
 	}
 }
 
-func TestMergeKeepsWhatEitherKnows(t *testing.T) {
+func TestMergedGrantProofKeepsDecisionsAndEndFromBothCopies(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "root", "db1")
 	bob := dep.signApproval("bob", p)
@@ -170,7 +170,7 @@ func TestMergeKeepsWhatEitherKnows(t *testing.T) {
 	}
 }
 
-func TestMergeKeepsTheValidSignatures(t *testing.T) {
+func TestMergedGrantProofPrefersValidSignatures(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	yes := dep.signApproval("bob", p)

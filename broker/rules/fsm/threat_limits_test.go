@@ -12,7 +12,7 @@ import (
 
 // The end of an eligibility cut a window. Stewards renew the eligibility, and a compromised broker shows the lapsed
 // grant to a host that never saw it.
-func TestThreatARenewedEligibilityDoesNotMoveTheEndOfAnEarlierWindow(t *testing.T) {
+func TestThreat_RenewingEligibilityDoesNotExtendEarlierGrant(t *testing.T) {
 	db1 := &policy.Selector{Names: []statement.HostName{"db1"}}
 	for name, entry := range map[string]func(until statement.Time) policy.Eligibility{
 		"everywhere": func(until statement.Time) policy.Eligibility {
@@ -55,7 +55,7 @@ func TestThreatARenewedEligibilityDoesNotMoveTheEndOfAnEarlierWindow(t *testing.
 
 // A thief with alice's plain key waits until she opens a role that demands a security key, and then wants a key of the
 // thief's certified.
-func TestThreatAPlainKeyAddsNoKeyToAGrantOfASecurityKey(t *testing.T) {
+func TestThreat_OrdinaryKeyCannotGetCertificateIfGrantRequiresSecurityKey(t *testing.T) {
 	sk := signtest.SecurityEd25519("alice sk")
 	dep := newDeploymentWith(t, func(doc *policy.Document, _ *policy.Role) {
 		entry := doc.People["alice"]
@@ -80,7 +80,7 @@ func TestThreatAPlainKeyAddsNoKeyToAGrantOfASecurityKey(t *testing.T) {
 }
 
 // A version 2 document after one of version 3 would be decided by weaker rules.
-func TestThreatThePolicyVersionNeverGoesBack(t *testing.T) {
+func TestThreat_ThePolicyVersionNeverGoesBack(t *testing.T) {
 	dep := newDeployment(t)
 	groups := func(groups ...policy.UnixGroup) func(*policy.Document) {
 		return changeRole("web-deploy", func(r *policy.Role) { r.Groups = groups })
@@ -95,7 +95,7 @@ func TestThreatThePolicyVersionNeverGoesBack(t *testing.T) {
 }
 
 // One person opens and returns an emergency grant again and again. Each leaves a review that only others can close.
-func TestThreatOnePersonsReviewsStayBounded(t *testing.T) {
+func TestThreat_OpenEmergencyReviewsAreLimitedPerUser(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
 		r.Emergency = true
 		r.PlainKey = true
@@ -116,7 +116,7 @@ func TestThreatOnePersonsReviewsStayBounded(t *testing.T) {
 
 // One approver approves again and again, each time for a second. The dossier grows, and each approval is verified with
 // all before it.
-func TestThreatOneApproversDecisionsStayBounded(t *testing.T) {
+func TestThreat_RepeatedApprovalsCannotBloatGrantProof(t *testing.T) {
 	dep := newDeploymentWith(t, quorumOf(part(2, "approvers")))
 	p := dep.signRequestWith(func(r *statement.Request) { r.Expires = dep.now.Add(3600) })
 	dep.accept(p)
@@ -134,7 +134,7 @@ func TestThreatOneApproversDecisionsStayBounded(t *testing.T) {
 }
 
 // A recovery code that was typed while codes are locked stands readable in the record.
-func TestThreatMFAARecoveryCodeTypedWhileLockedIsUsedUp(t *testing.T) {
+func TestThreat_RecoveryCodeEnteredDuringLockoutIsInvalidated(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	for range MaxFailures {
 		dep.refuse(broker.Denied, dep.signRequestWithCode("alice", "db-admin", "000000", "db1"),
@@ -154,7 +154,7 @@ func TestThreatMFAARecoveryCodeTypedWhileLockedIsUsedUp(t *testing.T) {
 // Hosts cannot help here: only honest brokers prove when a statement was made. If all brokers are compromised, a
 // requester and a fallback approver need not wait, and an approval that was valid for five minutes counts with another
 // one that is backdated. This test documents the limit, and fails if it is ever gone.
-func TestKnownLimitFallbackDelayNeedsAnHonestBroker(t *testing.T) {
+func TestCompromisedBrokersAreKnownToBeAbleToSkipFallbackApproversDelay(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
 		r.Fallback = []policy.Fallback{{After: 600, From: []policy.Name{"dave"}}}
 	})
@@ -168,7 +168,7 @@ func TestKnownLimitFallbackDelayNeedsAnHonestBroker(t *testing.T) {
 
 // A compromised broker's record is replayed before anybody can prove it false. Missing parts of its events must not
 // stop the replay.
-func TestThreatForgedEventsBreakNoReplay(t *testing.T) {
+func TestThreat_ForgedEventsDoNotCrashAuditLogReplay(t *testing.T) {
 	dep := newDeploymentWith(t, emergencyRole)
 	head := event.Header{Index: dep.state.Index(), At: dep.now}
 	seed := dep.signFactor("alice", "123456", "")

@@ -11,7 +11,7 @@ import (
 
 // A compromised leader checks one start several times, or sends no check. What honest brokers record must follow from
 // the record itself, or every later audit would blame them for forgery.
-func TestThreatACompromisedLeaderStartsNoGrantWithoutARecordedCheck(t *testing.T) {
+func TestThreat_LeaderCannotStartScheduledGrantWithoutCheckingRolesConditions(t *testing.T) {
 	within := broker.ProposerChecks{Hours: true, Local: "Mon 09:10"}
 	without := broker.ProposerChecks{Local: "Sun 03:00"}
 	for name, try := range map[string]struct {

@@ -12,7 +12,7 @@ import (
 // This file tests the attacks in packaging/doc/dev/threat-model.md that the state machine stops, and that no other test
 // covers.
 
-func TestThreatSelfApprovalThroughAGroup(t *testing.T) {
+func TestThreat_RequesterCannotSelfApproveThroughGroup(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		doc.Groups["approvers"] = []statement.Person{"alice", "bob", "carol", "gwen"}
@@ -30,7 +30,7 @@ func TestThreatSelfApprovalThroughAGroup(t *testing.T) {
 	}
 }
 
-func TestThreatQuorumOfZero(t *testing.T) {
+func TestThreat_ZeroApprovalCountDoesNotBypassApproval(t *testing.T) {
 	dep := newDeployment(t)
 	doc := dep.draftRevision(changeRole("db-admin", func(r *policy.Role) {
 		r.Approvals = policy.Approvals{From: []policy.Name{"approvers"}}
@@ -49,7 +49,7 @@ func TestThreatQuorumOfZero(t *testing.T) {
 }
 
 // Approval, denial, withdrawal and expiry race. The first wins, and nothing undoes it.
-func TestThreatTheFirstOfTwoTransitionsWins(t *testing.T) {
+func TestThreat_FirstOutcomeOfARequestIsFinal(t *testing.T) {
 	moves := map[broker.RequestState]func(dep *deployment, p statement.Proof) error{
 		broker.StateApproved: func(dep *deployment, p statement.Proof) error {
 			_, err := dep.file(dep.signApproval("bob", p))
@@ -92,7 +92,7 @@ func TestThreatTheFirstOfTwoTransitionsWins(t *testing.T) {
 	}
 }
 
-func TestThreatAnApprovalIsNotReusedForAnotherKey(t *testing.T) {
+func TestThreat_AnApprovalIsNotReusedForAnotherKey(t *testing.T) {
 	cases := map[string]func(dep *deployment, p statement.Proof) statement.Proof{
 		"by another person, for a key of their own": func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signCertificate("mallory", p, "mallory laptop")
@@ -133,7 +133,7 @@ func TestThreatAnApprovalIsNotReusedForAnotherKey(t *testing.T) {
 	}
 }
 
-func TestThreatStewardsOneWithTwoKeys(t *testing.T) {
+func TestThreat_StewardWithTwoKeysCountsOnce(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		dave := doc.People["dave"]
@@ -147,7 +147,7 @@ func TestThreatStewardsOneWithTwoKeys(t *testing.T) {
 	dep.fileFor(signPolicy(t, next, "dave", "frank"), "PolicyAdopted")
 }
 
-func TestThreatRollbackOfPolicyByReplay(t *testing.T) {
+func TestThreat_ReplayingOldRevisionDoesNotRollBackPolicy(t *testing.T) {
 	dep := newDeployment(t)
 	var signed []statement.Proof
 	for _, longest := range []statement.Seconds{600, 1200} {
@@ -170,7 +170,7 @@ func TestThreatRollbackOfPolicyByReplay(t *testing.T) {
 }
 
 // Signatures have a namespace for each kind of statement.
-func TestThreatASignatureMadeForAnotherPurpose(t *testing.T) {
+func TestThreat_SignatureFromAnotherNamespaceIsRefused(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
 	dep.accept(p)

@@ -25,7 +25,7 @@ func newDeploymentWithCodes(t tester, fresh statement.Seconds) *deployment {
 	return dep
 }
 
-func TestThreatMFAEachCodeWorksOnce(t *testing.T) {
+func TestThreat_EachTOTPCodeWorksOnlyOnce(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	asks := func(code string) statement.Proof { return dep.signRequestWithCode("alice", "db-admin", code, "db1") }
 	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db1"), "a TOTP code is required",
@@ -60,7 +60,7 @@ func TestThreatMFAEachCodeWorksOnce(t *testing.T) {
 	}
 }
 
-func TestARefusedStatementUsesUpItsCode(t *testing.T) {
+func TestRefusedRequestStillConsumesItsTOTPCode(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	long := dep.signRequestWith(func(r *statement.Request) {
 		r.Code = "000001"
@@ -71,7 +71,7 @@ func TestARefusedStatementUsesUpItsCode(t *testing.T) {
 		"the TOTP code has already been used", withChecks(rightCode(101)))
 }
 
-func TestARecentCodeIsNotDemandedAgain(t *testing.T) {
+func TestTOTPCodeIsNotRequiredAgainSoonAfterValidOne(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 600)
 	dep.now += 599
 	dep.accept(dep.signRequest("alice", "db-admin", "db1")) // enrolled with a code just now
@@ -79,7 +79,7 @@ func TestARecentCodeIsNotDemandedAgain(t *testing.T) {
 	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db2"), "a TOTP code is required")
 }
 
-func TestThreatMFAWrongCodesLockAndForLongerEachTime(t *testing.T) {
+func TestThreat_WrongTOTPCodesCauseIncreasingLockouts(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	host := []statement.HostName{"db1"}
 	fail := func(n int) {
@@ -142,7 +142,7 @@ func TestARecoveryCodeWorksOnce(t *testing.T) {
 	dep.accept(third, withChecks(recovery(4)))
 }
 
-func TestThreatMFAAStolenKeyDoesNotReplaceASeed(t *testing.T) {
+func TestThreat_StolenKeyCannotReplaceTOTPSecret(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	both := func(first, old broker.CodeCheck) broker.ProposerChecks {
 		return broker.ProposerChecks{Code: &first, Old: &old}
@@ -169,7 +169,7 @@ func TestThreatMFAAStolenKeyDoesNotReplaceASeed(t *testing.T) {
 	dep.accept(dep.signFactor("alice", "123451", ""), withChecks(rightCode(601)))
 }
 
-func TestAnOperatorDoesNotResetTheirOwnFactor(t *testing.T) {
+func TestOperatorCannotResetOwnTOTP(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	dep.accept(dep.signFactor("dave", "123456", ""), withChecks(rightCode(100)))
 	refuseBecause(t, dep, broker.Denied, dep.signFactorReset("dave", "dave"), "you cannot reset your own")
@@ -177,7 +177,7 @@ func TestAnOperatorDoesNotResetTheirOwnFactor(t *testing.T) {
 
 // A request from before the role demanded a code does not open without one, whoever approves it and whatever the
 // policy.
-func TestThreatMFAAnEarlierRequestNeedsACodeToo(t *testing.T) {
+func TestThreat_NewTOTPRequirementAppliesToPendingRequests(t *testing.T) {
 	for name, approvals := range map[string]policy.Approvals{
 		"approved afterwards": {Count: 1, From: []policy.Name{"approvers"}}, "needing nobody any more": {None: true},
 	} {

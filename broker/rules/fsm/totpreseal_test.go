@@ -17,7 +17,7 @@ func (dep *deployment) reseal(seeds ...broker.ResealedSeed) (Decided, error) {
 	return dep.apply(Reseal(seeds, dep.now).WithRulesOf(dep.state))
 }
 
-func TestResealedSeedKeepsItsUsedCodes(t *testing.T) {
+func TestReencryptedTOTPSecretStillRefusesUsedCodes(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	seed := dep.resealed("alice")
 	decided, err := dep.reseal(seed, dep.resealed("bob"))
@@ -35,7 +35,7 @@ func TestResealedSeedKeepsItsUsedCodes(t *testing.T) {
 	refuseBecause(t, dep, broker.Denied, asks("db2"), "the TOTP code has already been used", withChecks(rightCode(101)))
 }
 
-func TestResealReplacesOnlyTheSeedInForce(t *testing.T) {
+func TestReencryptionIsIgnoredUnlessItIsOfUsersCurrentTOTPSecret(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	alices := dep.resealed("alice")
 	empty := dep.resealed("bob")

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestThreatSessionsFromBeforeAnUnblockStayDead(t *testing.T) {
+func TestThreat_SSOSessionsFromBeforeUnblockStayInvalid(t *testing.T) {
 	dep := newDirectory(t, nil)
 	loggedIn := dep.now
 	dead := []user{dep.join("zoe", "dba")}
@@ -36,7 +36,7 @@ func TestThreatSessionsFromBeforeAnUnblockStayDead(t *testing.T) {
 	}
 }
 
-func TestTokensOfJobsFromBeforeAnUnblockStayDead(t *testing.T) {
+func TestCIJobTokensFromBeforeUnblockStayInvalid(t *testing.T) {
 	for _, subject := range []string{"", "repo:42"} {
 		dep := newDirectory(t, nil)
 		old := dep.startJob("job 1")
@@ -48,7 +48,7 @@ func TestTokensOfJobsFromBeforeAnUnblockStayDead(t *testing.T) {
 	}
 }
 
-func TestADroppedHostReturnsAfterItsPoolIsUnblocked(t *testing.T) {
+func TestFormerPoolHostCanRejoinAfterItsPoolIsUnblocked(t *testing.T) {
 	dep, cloud := newCloudPool(t)
 	token := dep.sign(dep.draftCloudToken(cloud, nil), key("vm"))
 	unused := dep.sign(dep.draftCloudToken(cloud, nil), key("vm"))
@@ -62,7 +62,7 @@ func TestADroppedHostReturnsAfterItsPoolIsUnblocked(t *testing.T) {
 }
 
 // A user who was disabled before the upgrade: https://github.com/apache/superset/pull/40695
-func TestAnUnblockEndsSessionsFromRules7On(t *testing.T) {
+func TestUnblockingAUserInvalidatesTheirOlderSSOSessions(t *testing.T) {
 	dep := newDeploymentUnder(t, 6)
 	dep.accept(dep.signRevision(addDirectory))
 	dep.listKeys("k1")
@@ -76,7 +76,7 @@ func TestAnUnblockEndsSessionsFromRules7On(t *testing.T) {
 	dep.refuseWith("sign-in-before-unblock", zoe.requests())
 }
 
-func TestAnUnblockByAClockThatWasAheadLocksNobodyOutAfterARestore(t *testing.T) {
+func TestUnblockingUnderFastClockDoesNotLockUserOutAfterRestore(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
 	dep.now = dep.now.Add(statement.Day)

@@ -39,7 +39,7 @@ func (dep *deployment) passTo(at statement.Time) {
 	dep.accept(dep.signReport("web1", statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"}))
 }
 
-func TestEveryEarlyEndIsUnconfirmedUntilTheHostReportsIt(t *testing.T) {
+func TestEarlyGrantEndIsUnconfirmedUntilHostReportsIt(t *testing.T) {
 	for name, end := range map[string]func(*deployment, statement.Proof) statement.Proof{
 		"revoked": func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signEnd("dave", statement.Revoke, p)
@@ -69,7 +69,7 @@ func TestEveryEarlyEndIsUnconfirmedUntilTheHostReportsIt(t *testing.T) {
 }
 
 // Brokers keep a finished request for an hour, and a host that is cut off knows nothing of a shorter window.
-func TestAnUnconfirmedEndIsListedUntilTheWindowThatTheHostKnowsIsOver(t *testing.T) {
+func TestUnconfirmedRevocationIsListedUntilOriginalWindowEnds(t *testing.T) {
 	revoke := func(dep *deployment, p statement.Proof) { dep.accept(dep.signEnd("dave", statement.Revoke, p)) }
 	shorten := func(dep *deployment, _ statement.Proof) {
 		dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
@@ -98,7 +98,7 @@ func TestAnUnconfirmedEndIsListedUntilTheWindowThatTheHostKnowsIsOver(t *testing
 	}
 }
 
-func TestRules6StoreNoFormerEnd(t *testing.T) {
+func TestOriginalEndOfShortenedGrantIsNotStoredUnderOldRules(t *testing.T) {
 	dep := newDeploymentUnder(t, 6)
 	p := dep.openGrant()
 	before := dep.requestOf(p).Grant.Until
@@ -111,7 +111,7 @@ func TestRules6StoreNoFormerEnd(t *testing.T) {
 	}
 }
 
-func TestSessionsOnAnUnconfirmedHostMayRunUntilTheExtensionEnds(t *testing.T) {
+func TestUnconfirmedRevocationIsTrackedUntilExtensionEnds(t *testing.T) {
 	dep := newDeployment(t)
 	first := dep.openGrant()
 	extension := dep.fileAndApprove(dep.signExtension(first), "bob")
@@ -146,7 +146,7 @@ func newPoolWithGrant(t *testing.T, byLabel bool) (*deployment, statement.Proof)
 	return dep, p
 }
 
-func TestAHostThatLeftItsPoolStaysUnconfirmed(t *testing.T) {
+func TestGrantEndStaysUnconfirmedAfterHostLeavesPool(t *testing.T) {
 	for _, byLabel := range []bool{false, true} {
 		run := func(name string, test func(dep *deployment, p statement.Proof, revoke func())) {
 			t.Run(fmt.Sprintf("%s, by label: %t", name, byLabel), func(t *testing.T) {
@@ -196,7 +196,7 @@ func TestAHostThatLeftItsPoolStaysUnconfirmed(t *testing.T) {
 	}
 }
 
-func TestAHostWithNewLabelsIsUnconfirmedUntilItReportsTheEnd(t *testing.T) {
+func TestGrantEndStaysUnconfirmedUntilRelabelledHostReportsIt(t *testing.T) {
 	dep, p := newPoolWithGrant(t, true)
 	dep.accept(dep.signRevision(changePool(func(p *policy.Pool) { p.Labels = map[string]string{"pool": "other"} })))
 	dep.accept(dep.signEnd("dave", statement.Revoke, p))
@@ -205,7 +205,7 @@ func TestAHostWithNewLabelsIsUnconfirmedUntilItReportsTheEnd(t *testing.T) {
 	dep.wantUnconfirmed(p, "")
 }
 
-func TestAGrantThatRanItsTimeDidNotEndEarly(t *testing.T) {
+func TestExpiredGrantDoesNotCountAsEndedEarly(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.openGrant()
 	dep.passTo(dep.requestOf(p).Grant.Until)

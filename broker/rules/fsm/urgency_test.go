@@ -12,7 +12,7 @@ import (
 )
 
 // The test names every kind of command, so that somebody decides about each new one.
-func TestWhatWorksInAnEmergency(t *testing.T) {
+func TestEveryKindOfRaftCommandHasTheExpectedPriority(t *testing.T) {
 	dep := newAdminRoles(t)
 	p := dep.signRequest("alice", "root", "db1")
 	admin := dep.signAdminRequest("erin", statement.Operator)
@@ -96,7 +96,7 @@ func commandKinds(t *testing.T) []CommandKind {
 }
 
 // Preview must be cheap: Decide proves every live grant, and Preview none.
-func TestPreviewOfAPolicyProvesNoGrant(t *testing.T) {
+func TestPreviewingARevisionDoesNotVerifyActiveGrantsAgain(t *testing.T) {
 	dep := resumeDeployment(t)
 	dep.openGrant()
 	command := dep.command(dep.signRevision(func(doc *policy.Document) { delete(doc.Roles, "db-admin") }))

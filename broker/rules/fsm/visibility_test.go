@@ -9,7 +9,7 @@ import (
 
 // mallory knows a whole id and tries everything on it in every state. She gets the same answer as for an id that nobody
 // filed.
-func TestThreatAStrangerLearnsNoState(t *testing.T) {
+func TestThreat_UnrelatedUserCannotTellWhetherRequestExists(t *testing.T) {
 	pending := func(dep *deployment) statement.Proof {
 		p := dep.signRequest("alice", "db-admin", "db1")
 		dep.accept(p)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAChangeIsNotBlamedOnABystander(t *testing.T) {
+func TestChangeDuringOverlappingGrantsIsShownWithUnknownAuthor(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(brokertest.Now())
 	g := log.AddRequest("alice", "db-admin", "db1", "", "work")

@@ -20,7 +20,7 @@ func commandAccess(g broker.Grant, reports ...statement.Report) *Access {
 	return a
 }
 
-func TestACommandThatWasOnlyCountedIsNoSudoRunAndMayHaveStarted(t *testing.T) {
+func TestExitStatusOfSingleCommandIsUnknownIfHostSentOnlyASummary(t *testing.T) {
 	a := commandAccess(broker.Grant{Command: "uptime"},
 		statement.Report{What: statement.ReportsSummed, Sum: &statement.Sum{Reports: 3, Logins: 1, Runs: 1}})
 	if a.SudoRuns != 0 || a.SummedRuns != 0 || a.Result() != "exit status unknown" {
@@ -28,7 +28,7 @@ func TestACommandThatWasOnlyCountedIsNoSudoRunAndMayHaveStarted(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLoginThatStartsACommandNeedsARecording(t *testing.T) {
+func TestSingleCommandGrantNeedsRecordingOnlyOfTheLoginThatRunsIt(t *testing.T) {
 	g := broker.Grant{Command: "uptime", Record: policy.RecordRequired}
 	login := statement.Report{What: statement.SessionOpened, Session: "s-1"}
 	start := statement.Report{What: statement.CommandRan, Session: "s-1", Command: "uptime"}
@@ -48,7 +48,7 @@ func TestOnlyTheLoginThatStartsACommandNeedsARecording(t *testing.T) {
 }
 
 // A chat destination with "events: all" also gets the hosts' reports.
-func TestTheSentenceAboutACommandsStartLacksItsText(t *testing.T) {
+func TestSummaryOfStartedCommandOmitsTheCommandsText(t *testing.T) {
 	var row Event
 	row.setReport(statement.Report{What: statement.CommandRan, Service: "sshd", Account: "root", Command: "echo secret"})
 	if strings.Contains(row.Sentence(), "secret") || !strings.Contains(row.CommandNote(), "secret") {

@@ -2,7 +2,7 @@ package summary
 
 import "testing"
 
-func TestExtensionDoesNotLookUnused(t *testing.T) {
+func TestSummaryOfExtensionPointsToOriginalGrantForItsSessions(t *testing.T) {
 	const extends = "extends g-a (sessions that continued from that grant are counted there)"
 	for want, a := range map[string]Access{
 		"nothing reported":    {},

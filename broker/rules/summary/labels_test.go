@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestFormerLabelsCountOnlyForGrantsFromTheirTime(t *testing.T) {
+func TestFormerHostLabelsMatchOnlyGrantsRequestedBeforeTheyChanged(t *testing.T) {
 	site := func(name string) map[string]string { return map[string]string{"site": name} }
 	host := Enrolment{Index: 1, Labels: site("fra")}
 	doc := &policy.Document{}

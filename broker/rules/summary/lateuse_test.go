@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestUseAfterARevocationIsPointedOut(t *testing.T) {
+func TestGrantSummaryFlagsUseAfterRevocation(t *testing.T) {
 	for want, last := range map[string]statement.Report{
 		"1 login": {What: statement.SessionClosed, At: 101}, // the revocation ended it
 		"1 login, 1 sudo run, still used 20s after the revocation (by the host's clock)": {What: statement.CommandRan, At: 120},

@@ -138,7 +138,7 @@ func TestTOTPIsNeverShownAsProven(t *testing.T) {
 	}
 }
 
-func TestBrokersCannotChooseAPolicyThatProvesMFA(t *testing.T) {
+func TestBrokersCannotFakeMFAWithForgedOrOutdatedPolicy(t *testing.T) {
 	t.Run("a revision that no steward signed", func(t *testing.T) {
 		s := newMFAStory(t, policy.Factors{})
 		forged := s.NextPolicy(func(doc *policy.Document) { doc.Issuers["corp"].SecondFactor["amr"] = []string{"pwd"} })

@@ -140,7 +140,7 @@ func reportRow(r statement.Report) summary.Event {
 }
 
 // The state machine's golden files have an event of each kind.
-func TestOCSFOfEveryKindFitsTheSchema(t *testing.T) {
+func TestSIEMExportOfEveryKindOfEventFitsTheOCSFSchema(t *testing.T) {
 	s := readSchema(t)
 	files, _ := filepath.Glob("../fsm/testdata/events/*.json")
 	if len(files) < 44 {
@@ -188,7 +188,7 @@ func kindsOfReport(t *testing.T) (all []statement.ReportWhat) {
 	return all
 }
 
-func TestTheSchemaRefusesWhatIsNotOCSF(t *testing.T) {
+func TestOCSFSchemaValidatorRejectsInvalidEvents(t *testing.T) {
 	s := readSchema(t)
 	for want, spoil := range map[string]func(map[string]any){
 		"lacks actor":          func(o map[string]any) { delete(o, "actor") },
@@ -206,7 +206,7 @@ func TestTheSchemaRefusesWhatIsNotOCSF(t *testing.T) {
 	}
 }
 
-func TestOCSFSaysWhoDidWhatAndWhen(t *testing.T) {
+func TestOCSFEventsHaveCorrectActorActivityAndTime(t *testing.T) {
 	s := readSchema(t)
 	approval := &event.DecisionFiled{Request: "r-x", Person: "bob", Verdict: statement.Approve}
 	approval.Checks.Source = "2001:db8::7"

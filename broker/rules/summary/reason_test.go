@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/rules/event"
 )
 
-func TestARemovedKeyIsNotCalledForeign(t *testing.T) {
+func TestRefusalSaysThatAPolicyChangeRemovedTheUsersKey(t *testing.T) {
 	for name, why := range map[string]broker.Reason{
 		"as rules 4 stored it": {Text: "the request statement names alice but key SHA256:abc is not theirs"},
 		"with a code":          {Code: "key-foreign", Args: []string{"request", "alice", "SHA256:abc"}},
@@ -19,7 +19,7 @@ func TestARemovedKeyIsNotCalledForeign(t *testing.T) {
 	}
 }
 
-func TestAGrantThatARevisionEndedSaysSo(t *testing.T) {
+func TestGrantEndedByRevisionShowsPolicyChangeAsReason(t *testing.T) {
 	for want, why := range map[string]broker.Reason{
 		"the policy changed: approvals still needed: 1": {Code: "approvals-missing", Args: []string{"1"}},
 		"the policy changed: 2 more approvals needed":   {Text: "2 more approvals needed"}, // rules 4

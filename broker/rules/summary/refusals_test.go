@@ -7,7 +7,7 @@ import (
 )
 
 // sudo 1.9.13 logs these reasons after PAM has refused.
-func TestARunThatBothTheAgentAndSudoRefusedCountsOnce(t *testing.T) {
+func TestSudoRunRefusedByBothAgentAndSudoCountsOnce(t *testing.T) {
 	type refusal struct {
 		host statement.HostName
 		at   statement.Time

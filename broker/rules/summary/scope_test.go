@@ -12,7 +12,7 @@ import (
 )
 
 // A machine honours a grant if its token is older than the request, even if it enrols later.
-func TestAReportBelongsToAGrantIfItsHostWouldHonourIt(t *testing.T) {
+func TestHostReportIsAttributedToGrantOnlyIfGrantCoversHost(t *testing.T) {
 	for tokenAge, want := range map[statement.Time]bool{30: true, -30: false} {
 		d := brokertest.NewWithPools(t, func(*policy.Document) {})
 		key := brokertest.Key(t)

@@ -104,7 +104,7 @@ func TestEveryKindOfEventHasASubjectAndADescription(t *testing.T) {
 }
 
 // Scripts and SIEM rules match these values of "what".
-func TestOneWordDescriptionsAreAsReleased(t *testing.T) {
+func TestActionNamesInEventSummariesMatchEarlierReleases(t *testing.T) {
 	for kind, want := range map[broker.EventKind]string{"DecisionFiled": "approve", "RequestApproved": "approved",
 		"RequestDenied": "denied", "RequestExpired": "expired", "GrantStarted": "started", "GrantLapsed": "lapsed",
 		"GrantRevoked": "revoked", "GrantReviewed": "reviewed", "HostEnrolled": "joins"} {

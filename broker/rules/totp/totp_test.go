@@ -41,8 +41,8 @@ func identity(t *testing.T) (ed25519.PrivateKey, statement.Key) {
 	return private, signtest.Public(signer)
 }
 
-// TestRFC6238Vectors tries the examples of RFC 6238, cut to six digits.
-func TestRFC6238Vectors(t *testing.T) {
+// TestCodesMatchRFC6238TestVectors tries the examples of RFC 6238, cut to six digits.
+func TestCodesMatchRFC6238TestVectors(t *testing.T) {
 	s := Seed{V: 1, Secret: []byte("12345678901234567890")}
 	for at, want := range map[statement.Time]string{59: "287082", 1111111109: "081804", 1111111111: "050471",
 		1234567890: "005924", 2000000000: "279037", 20000000000: "353130"} {
@@ -52,8 +52,8 @@ func TestRFC6238Vectors(t *testing.T) {
 	}
 }
 
-// TestCodesOfNeighbouringStepsAreAccepted tries codes of the steps before and after a time.
-func TestCodesOfNeighbouringStepsAreAccepted(t *testing.T) {
+// TestCodesOfPreviousAndNextTimeStepAreAccepted tries codes of the steps before and after a time.
+func TestCodesOfPreviousAndNextTimeStepAreAccepted(t *testing.T) {
 	s := seed(t)
 	at := statement.TimeOf(time.Now())
 	for away := -3; away <= 3; away++ {
@@ -69,8 +69,8 @@ func TestCodesOfNeighbouringStepsAreAccepted(t *testing.T) {
 	}
 }
 
-// TestThreatMFACodesHaveOneSpelling tries a right code in other digits, with spaces, and cut.
-func TestThreatMFACodesHaveOneSpelling(t *testing.T) {
+// TestThreat_TOTPAndRecoveryCodesMustMatchExactly tries a right code in other digits, with spaces, and cut.
+func TestThreat_TOTPAndRecoveryCodesMustMatchExactly(t *testing.T) {
 	s := seed(t)
 	at := statement.TimeOf(time.Now())
 	code, err := s.Code(StepAt(at))
@@ -112,9 +112,9 @@ func TestRecoveryCodesAreTenAndDistinct(t *testing.T) {
 	}
 }
 
-// TestOnlyItsBrokersOpenASealedSeed opens a sealed seed with each of its keys, with another key, and after each byte
-// was altered.
-func TestOnlyItsBrokersOpenASealedSeed(t *testing.T) {
+// TestOnlyRecipientBrokersCanDecryptTOTPSecret opens a sealed seed with each of its keys, with another key, and after
+// each byte was altered.
+func TestOnlyRecipientBrokersCanDecryptTOTPSecret(t *testing.T) {
 	s := seed(t)
 	first, one := identity(t)
 	second, two := identity(t)
@@ -146,8 +146,8 @@ func TestOnlyItsBrokersOpenASealedSeed(t *testing.T) {
 	}
 }
 
-// TestMalformedSeedIsRefused seals content that an attacker could choose.
-func TestMalformedSeedIsRefused(t *testing.T) {
+// TestMalformedTOTPSecretIsRefused seals content that an attacker could choose.
+func TestMalformedTOTPSecretIsRefused(t *testing.T) {
 	private, key := identity(t)
 	codes := `"aaaaa-aaaaa"` + strings.Repeat(`,"aaaaa-aaaaa"`, 9)
 	good := `{"v":1,"person":"alice","seed":"AAAAAAAAAAAAAAAAAAAAAAAAAAA=","recovery":[` + codes + `]}`
@@ -199,8 +199,8 @@ func encrypt(t *testing.T, key statement.Key, plain string) []byte {
 	return sealed.Bytes()
 }
 
-// TestURI parses the URI as an authenticator app does.
-func TestURI(t *testing.T) {
+// TestOtpauthURIHasSecretIssuerPeriodAndDigits parses the URI as an authenticator app does.
+func TestOtpauthURIHasSecretIssuerPeriodAndDigits(t *testing.T) {
 	s := seed(t)
 	text, err := s.URI("pim-ssh", "alice")
 	if err != nil {

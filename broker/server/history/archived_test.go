@@ -103,7 +103,7 @@ func detectorOf(h Runner) []byte {
 	return data
 }
 
-func TestHistoryGoesOnAfterADropAndDoesNotGrow(t *testing.T) {
+func TestHistoryStaysCorrectAndBoundedAfterArchiving(t *testing.T) {
 	l := newRoutine(t)
 	h := l.runner(t)
 	var sizes []int64
@@ -149,7 +149,7 @@ func TestHistoryGoesOnAfterADropAndDoesNotGrow(t *testing.T) {
 	}
 }
 
-func TestNewBrokerTakesWhatTheRulesRememberFromAnother(t *testing.T) {
+func TestNewBrokerImportsAlertRuleStateFromPeer(t *testing.T) {
 	l := newRoutine(t)
 	old := l.runner(t)
 	lost := l.runner(t)
@@ -192,7 +192,7 @@ func TestNewBrokerTakesWhatTheRulesRememberFromAnother(t *testing.T) {
 	}
 }
 
-func TestNewBrokerTakesSubjectsAndTheEndsOfUnreviewedSessionsFromAnother(t *testing.T) {
+func TestNewBrokerImportsSSOSubjectsAndUnreviewedSessionsFromPeer(t *testing.T) {
 	l := newRoutine(t)
 	corp := brokertest.NewProvider(t, "corp")
 	revision := l.deployment.SignPolicy(l.deployment.NextPolicy(func(doc *policy.Document) {
@@ -233,7 +233,7 @@ func TestNewBrokerTakesSubjectsAndTheEndsOfUnreviewedSessionsFromAnother(t *test
 	}
 }
 
-func TestHistoryBeginsAgainWithoutFalseAlerts(t *testing.T) {
+func TestResettingEventHistoryAfterArchivingRaisesNoFalseAlerts(t *testing.T) {
 	l := newRoutine(t)
 	l.addDays(20)
 	l.drop(t)

@@ -24,7 +24,7 @@ func must(t *testing.T, err error) {
 func ignore(summary.Event) {}
 
 // One broker reads all at once. The other restarts from its file, and its own clock starts the hourly checks.
-func TestBrokersAgreeHoweverTheyReadTheLog(t *testing.T) {
+func TestHistoryIsSameWhetherReadAtOnceOrAcrossRestarts(t *testing.T) {
 	c := brokertest.NewCompany(t, 2, statement.TimeOf(time.Date(2026, 12, 3, 0, 0, 0, 0, time.UTC)), 4)
 	c.Now = c.Now.Add(3 * statement.Day)
 	c.AddTOTPAttempt("p001", false)
@@ -61,7 +61,7 @@ func TestBrokersAgreeHoweverTheyReadTheLog(t *testing.T) {
 }
 
 // Each event may be a policy revision of up to a megabyte, and API requests wait while a batch is read.
-func TestCatchUpHoldsFewEventsAtOnce(t *testing.T) {
+func TestEventHistoryIsReadInSmallBatchesWhenCatchingUp(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(d.Clock())
 	for range 300 {

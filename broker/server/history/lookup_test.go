@@ -23,7 +23,7 @@ func twoGrants(t testing.TB) *logtest.Leaves {
 }
 
 // The file of 0.2.0 has no index. A broker that went on from it would answer that nothing happened before the upgrade.
-func TestTheIndexIsBuiltAfterAnUpgrade(t *testing.T) {
+func TestHistoryIndexIsRebuiltAfterUpgrade(t *testing.T) {
 	leaves := twoGrants(t)
 	file := t.TempDir() + "/history"
 	before := New(leaves, ignore)

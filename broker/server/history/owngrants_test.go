@@ -10,7 +10,7 @@ import (
 )
 
 // Messages and feeds get their rows from here.
-func TestRowsNameThePersonOnlyForTheGrantsOwnHosts(t *testing.T) {
+func TestReportIsAttributedToUserOnlyIfGrantCoversHost(t *testing.T) {
 	log := brokertest.New(t, nil).NewLog(brokertest.Now())
 	g := log.AddRequest("alice", "db-admin", "db1", "", "work")
 	log.Open(g, "bob")
@@ -51,7 +51,7 @@ func TestReportsStayWithTheirGrantWhenTheHostIsEnrolledAnew(t *testing.T) {
 }
 
 // A host that was cut off reports weeks later, and a SIEM that was down reads weeks later.
-func TestLateRowsNameThePerson(t *testing.T) {
+func TestReportsArrivingWeeksLateAreStillAttributedToUser(t *testing.T) {
 	log := brokertest.New(t, nil).NewLog(brokertest.Now())
 	g := log.AddRequest("alice", "db-admin", "db1", "", "work")
 	log.Open(g, "bob")

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/rules/event"
 )
 
-func TestRestoresAreAddedToAnIndexThatLacksThem(t *testing.T) {
+func TestEarlierRestoresAreAddedToIndexSavedByOlderRelease(t *testing.T) {
 	l := newRoutine(t)
 	h := l.runner(t)
 	var restores []uint64

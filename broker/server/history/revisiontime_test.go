@@ -11,7 +11,7 @@ import (
 )
 
 // Otherwise every renewal would lose the days for which it waited for signatures.
-func TestARevisionDatesFromItsProposal(t *testing.T) {
+func TestRevisionCountsAsReceivedWhenItWasProposed(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(brokertest.Now())
 	withdrawn := d.SignPolicy(d.NextPolicy(func(doc *policy.Document) { doc.Expires += 1 }), "dave")
@@ -30,7 +30,7 @@ func TestARevisionDatesFromItsProposal(t *testing.T) {
 }
 
 // Otherwise a renewal would lose the delay, and after a stop it would keep only the days that were left.
-func TestAWaitingRevisionDatesFromItsAnnouncementEvenAfterAStop(t *testing.T) {
+func TestDelayedRevisionCountsAsReceivedWhenItWasAnnounced(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(brokertest.Now())
 	announced := log.Now

@@ -10,7 +10,7 @@ import (
 )
 
 // Otherwise a new notification destination would receive everything since the clock was wrong.
-func TestFirstAtSkipsEventsThatAWrongClockDated(t *testing.T) {
+func TestEventLookupByTimeSkipsEventsMisdatedByWrongClock(t *testing.T) {
 	now := brokertest.Now()
 	log := brokertest.New(t, nil).NewLog(now)
 	log.Now = now.Add(365 * statement.Day)

@@ -11,7 +11,7 @@ type withDiskSpace struct{ Cluster }
 
 func (withDiskSpace) Low() bool { return false }
 
-func TestARunnerThatIsStoppedWhileItReadsSavesTheHistory(t *testing.T) {
+func TestEventHistoryIsSavedEvenIfBrokerStopsWhileCatchingUp(t *testing.T) {
 	l := newRoutine(t)
 	l.addDays(1)
 	ctx, stop := context.WithCancel(t.Context())

@@ -75,8 +75,8 @@ func evaluation(t *testing.T) Question {
 		Hosts: []statement.HostName{"db1"}, Source: "192.0.2.7"}
 }
 
-// TestHookVerdicts has a hook allow, refuse and demand.
-func TestHookVerdicts(t *testing.T) {
+// TestHookCanAllowRefuseOrRequireMoreApprovals has a hook allow, refuse and demand.
+func TestHookCanAllowRefuseOrRequireMoreApprovals(t *testing.T) {
 	for name, try := range map[string]struct {
 		words string
 		want  broker.HookVerdict
@@ -107,8 +107,8 @@ func TestHookVerdicts(t *testing.T) {
 	}
 }
 
-// TestThreatHookEveryWrongAnswerRefuses has each wrong answer once.
-func TestThreatHookEveryWrongAnswerRefuses(t *testing.T) {
+// TestThreat_InvalidHookResponseRefusesRequest has each wrong answer once.
+func TestThreat_InvalidHookResponseRefusesRequest(t *testing.T) {
 	allow := func(evaluation string) string { return fmt.Sprintf(`{"evaluation":%q,"verdict":"allow"}`, evaluation) }
 	elsewhere := newHookServer(t, hookAnswers(`"verdict":"allow"`))
 	for name, try := range map[string]struct {
@@ -190,8 +190,8 @@ func TestThreatHookEveryWrongAnswerRefuses(t *testing.T) {
 	}
 }
 
-// TestThreatHookSilenceRefuses has hooks that answer too late, slowly, and not at all.
-func TestThreatHookSilenceRefuses(t *testing.T) {
+// TestThreat_HookTimeoutRefusesRequest has hooks that answer too late, slowly, and not at all.
+func TestThreat_HookTimeoutRefusesRequest(t *testing.T) {
 	for name, begin := range map[string]func(http.ResponseWriter){
 		"late": func(http.ResponseWriter) {},
 		"a word, then silence": func(w http.ResponseWriter) {
@@ -219,8 +219,9 @@ func TestThreatHookSilenceRefuses(t *testing.T) {
 	})
 }
 
-// TestHooksAtOnceAreLimited fills all places with questions to a silent hook. The next question is refused at once.
-func TestHooksAtOnceAreLimited(t *testing.T) {
+// TestConcurrentHookCallsAreLimited fills all places with questions to a silent hook. The next question is refused at
+// once.
+func TestConcurrentHookCallsAreLimited(t *testing.T) {
 	asked := make(chan struct{}, hooksPerPerson)
 	over := make(chan struct{})
 	s := newHookServer(t, func(*hookServer, http.ResponseWriter, Question) { asked <- struct{}{}; <-over })
@@ -247,12 +248,12 @@ func TestHooksAtOnceAreLimited(t *testing.T) {
 	}
 }
 
-func TestAQuestionAboutTooManyHostsIsRefused(t *testing.T) {
+func TestHookCallWithTooManyHostsIsRefused(t *testing.T) {
 	if new(Question).SetHosts(make([]*fsm.EnrolledHost, maxHookHosts+1)) == nil {
 		t.Error("a question has no bound")
 	}
 }
 
-func TestAConnectionToASilentServerIsClosed(t *testing.T) {
+func TestHTTPClientClosesConnectionIfServerNeverAnswers(t *testing.T) {
 	brokertest.CheckClosesSilentConnection(t, NewCaller(nil).client)
 }

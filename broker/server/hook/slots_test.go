@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/rules/fsm"
 )
 
-func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
+func TestConcurrentHookCallsAreLimitedPerUserAndPerHook(t *testing.T) {
 	var h Caller
 	var releases []func()
 	fill := func(person func(int) fsm.Holder, url func(int) string) int {

@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestHookAnswerSignedBySSHKeygen signs its answers as the manual says.
-func TestHookAnswerSignedBySSHKeygen(t *testing.T) {
+// TestHookResponseSignedWithSSHKeygenIsAccepted signs its answers as the manual says.
+func TestHookResponseSignedWithSSHKeygenIsAccepted(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "hook")
 	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "", "-f",
 		file).CombinedOutput(); err != nil {

@@ -19,7 +19,7 @@ func want(t *testing.T, what string, err error, kind broker.Kind) {
 	}
 }
 
-func TestAMailboxSurvivesARestartAndIsDeletedWhenItExpires(t *testing.T) {
+func TestStoredJoinMessageSurvivesRestartUntilItExpires(t *testing.T) {
 	dir := t.TempDir()
 	id := statement.Hash{1}
 	damaged := statement.Hash{2}
@@ -43,7 +43,7 @@ func TestAMailboxSurvivesARestartAndIsDeletedWhenItExpires(t *testing.T) {
 	}
 }
 
-func TestMailboxesAreLimitedInSizeLifeAndNumber(t *testing.T) {
+func TestStoredJoinMessagesAreLimitedInSizeLifetimeAndNumber(t *testing.T) {
 	s := Open(t.TempDir())
 	id := statement.Hash{1}
 	letter := []byte("letter")

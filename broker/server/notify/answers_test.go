@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestOnlyAConfirmedBatchCountsAsDelivered(t *testing.T) {
+func TestEventsCountAsDeliveredOnlyIfSIEMConfirmsThem(t *testing.T) {
 	for _, c := range []struct {
 		receiver    string
 		status      int
@@ -49,7 +49,7 @@ func TestOnlyAConfirmedBatchCountsAsDelivered(t *testing.T) {
 }
 
 // https://github.com/moby/moby/issues/35862
-func TestRowsBeforeAnInvalidOneAreStoredOnce(t *testing.T) {
+func TestSplunkStoresNoDuplicatesIfBatchContainsAnInvalidEvent(t *testing.T) {
 	for server, keepsThem := range map[string]bool{"Splunkd": true, "another collector": false} {
 		q := newTestExport(t, SIEMExport{Receiver: "splunk"}, 0)
 		q.request("one", "two", poison, "four")
@@ -81,7 +81,7 @@ func (q *testExport) eventIDs() (ids []string) {
 	return ids
 }
 
-func TestRowsWaitUntilAnIndexIsFixed(t *testing.T) {
+func TestSIEMExportRetriesUntilProblemWithSIEMsIndexIsFixed(t *testing.T) {
 	const fieldLimit = `{"type":"illegal_argument_exception","reason":"Limit of total fields [1000] has been exceeded"}`
 	for name, c := range map[string]struct {
 		refused string // a text in the documents that fail

@@ -33,7 +33,7 @@ func (q *testExport) archive() {
 	q.leaves.Drop(logtest.CarryoverAfter(t, nil, leaves))
 }
 
-func TestAnAddressBehindTheArchiveCountsItsLossAndGoesOn(t *testing.T) {
+func TestEventsArchivedBeforeTheyAreSentAreCountedAsLost(t *testing.T) {
 	q := newArchivableExport(t)
 	sent := q.drain().Events
 	q.archive()

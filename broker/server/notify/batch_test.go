@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAFeedGoesOnInTheMiddleOfABatch(t *testing.T) {
+func TestSIEMExportResumesInMiddleOfReportBatch(t *testing.T) {
 	eachReceiver(t, func(t *testing.T, f SIEMExport) {
 		q := newTestExport(t, f, 0)
 		g := q.log.AddRequest("alice", "root", "db1", "", "work")
@@ -40,7 +40,7 @@ func TestAFeedGoesOnInTheMiddleOfABatch(t *testing.T) {
 	})
 }
 
-func TestAnAddressGetsTheReportsInABatchOnlyIfItWantsAll(t *testing.T) {
+func TestBatchedReportsGoOnlyToDestinationsSubscribedToAllEvents(t *testing.T) {
 	for topic, want := range map[string]int{everything: 3, requests: 0} {
 		q := newTestExport(t, SIEMExport{}, 0)
 		q.topics = []string{topic}

@@ -127,7 +127,7 @@ func (c testChat) fail(final bool, batch ...message) error {
 	return err
 }
 
-func TestEachFormOfURLDeliversWithAPreview(t *testing.T) {
+func TestEveryChatURLFormatDeliversMessageWithPreview(t *testing.T) {
 	m := requestMessage(1, "INC-1")
 	m.link = "https://approve.corp.example/r-1"
 	for _, c := range chatCases {
@@ -142,7 +142,7 @@ func TestEachFormOfURLDeliversWithAPreview(t *testing.T) {
 	}
 }
 
-func TestAReasonIsTextInEachService(t *testing.T) {
+func TestRequestReasonIsEscapedInEveryChatService(t *testing.T) {
 	eachChat(t, func(t *testing.T, c chatCase, chat testChat) {
 		if got := chat.deliver(requestMessage(1, hostileReason)); !strings.Contains(got[0].text, "reason: "+c.why) {
 			t.Errorf("want %s in %s", c.why, got[0].text)
@@ -150,7 +150,7 @@ func TestAReasonIsTextInEachService(t *testing.T) {
 	})
 }
 
-func TestANameMentionsNobodyInAChat(t *testing.T) {
+func TestUserNameCannotTriggerChatMention(t *testing.T) {
 	m := requestMessage(1, "")
 	m.ID = "7@1"
 	m.Actor = "x@channel@corp"
@@ -165,7 +165,7 @@ func TestANameMentionsNobodyInAChat(t *testing.T) {
 	}
 }
 
-func TestTheLargestDigestArrivesOnceAndWhole(t *testing.T) {
+func TestLargestDigestOfNotificationsArrivesOnceAndWhole(t *testing.T) {
 	eachChat(t, func(t *testing.T, _ chatCase, chat testChat) {
 		var batch []message
 		for id := range digestLines + 1 {
@@ -189,7 +189,7 @@ func TestTheLargestDigestArrivesOnceAndWhole(t *testing.T) {
 	})
 }
 
-func TestAnOutageIsNoDelivery(t *testing.T) {
+func TestChatOutageDoesNotCountAsDelivery(t *testing.T) {
 	eachChat(t, func(t *testing.T, _ chatCase, chat testChat) {
 		m := requestMessage(1, "")
 		outside.Store(nil)
@@ -209,7 +209,7 @@ func TestAnOutageIsNoDelivery(t *testing.T) {
 	})
 }
 
-func TestALoginPageIsNoDelivery(t *testing.T) {
+func TestLoginPageResponseDoesNotCountAsDelivery(t *testing.T) {
 	for name, c := range chatCases {
 		if name == "pushover" { // the library follows the redirect
 			continue
@@ -228,7 +228,7 @@ func TestALoginPageIsNoDelivery(t *testing.T) {
 }
 
 // Teams and generic confirm by status alone, and a redirect by 307 keeps the method.
-func TestAPageAfterARedirectIsNoDelivery(t *testing.T) {
+func TestHTMLPageAfterRedirectDoesNotCountAsDelivery(t *testing.T) {
 	for _, name := range []string{"teams", "generic"} {
 		chat := newTestChat(t, chatCases[name], chatCases[name].urls[0])
 		for said, delivered := range map[string]bool{"<!DOCTYPE html><title>Sign in</title>": false, "": true} {
@@ -248,7 +248,7 @@ func TestAPageAfterARedirectIsNoDelivery(t *testing.T) {
 	}
 }
 
-func TestARefusalIsGivenUpOnlyIfItIsFinal(t *testing.T) {
+func TestChatMessageIsDroppedOnlyOnPermanentRejection(t *testing.T) {
 	eachChat(t, func(t *testing.T, c chatCase, chat testChat) {
 		chat.with(func() { chat.refuses = true })
 		t.Log(chat.fail(c.final, requestMessage(1, "")))
@@ -258,7 +258,7 @@ func TestARefusalIsGivenUpOnlyIfItIsFinal(t *testing.T) {
 	})
 }
 
-func TestEachServicesRetryAfterIsRead(t *testing.T) {
+func TestRetryDelayRequestedByEachChatServiceIsRead(t *testing.T) {
 	eachChat(t, func(t *testing.T, _ chatCase, c testChat) {
 		c.with(func() {
 			c.busy = true
@@ -283,7 +283,7 @@ func wantRooms(t *testing.T, got []shown, want string) {
 	}
 }
 
-func TestEachRoomGetsAMessageOnce(t *testing.T) {
+func TestEachChatRoomGetsAMessageOnlyOnceEvenIfAnotherRoomFails(t *testing.T) {
 	one := requestMessage(1, "")
 	two := requestMessage(2, "")
 	chat := newTestChat(t, chatCases["telegram"], telegramBot+"gone,slow,quick")
@@ -299,7 +299,7 @@ func TestEachRoomGetsAMessageOnce(t *testing.T) {
 	wantRooms(t, chat.take(), "")
 }
 
-func TestMatrixLogsInAndJoinsOnce(t *testing.T) {
+func TestMatrixSenderLogsInOnceAndJoinsEachRoomOnce(t *testing.T) {
 	chat := newTestChat(t, chatCases["matrix"], matrixUser+"?rooms=#gone:corp.example,#{person}:corp.example")
 	for id, to := range []statement.Person{"bob", "carol", "bob"} {
 		m := requestMessage(id, "")
@@ -321,7 +321,7 @@ func TestMatrixLogsInAndJoinsOnce(t *testing.T) {
 	}
 }
 
-func TestARepeatedMessageIsDroppedButNotThatOfAnotherDeployment(t *testing.T) {
+func TestDuplicateMessagesAreDeduplicatedPerDeployment(t *testing.T) {
 	for _, name := range []string{"pagerduty", "matrix"} {
 		chat := newTestChat(t, chatCases[name], chatCases[name].urls[0])
 		m := requestMessage(1, "")
@@ -334,7 +334,7 @@ func TestARepeatedMessageIsDroppedButNotThatOfAnotherDeployment(t *testing.T) {
 	}
 }
 
-func TestOptionsAndSeverityReachTheService(t *testing.T) {
+func TestURLOptionsAndAlertSeverityReachTheChatService(t *testing.T) {
 	m := requestMessage(1, "")
 	m.Severity = policy.Critical
 	for _, c := range []struct{ name, address, want string }{
@@ -359,7 +359,7 @@ func TestOptionsAndSeverityReachTheService(t *testing.T) {
 	}
 }
 
-func TestAnAddressThatCannotWorkSaysWhy(t *testing.T) {
+func TestInvalidChatURLGetsExplanatoryError(t *testing.T) {
 	for address, want := range map[string]string{
 		"teams://secret@tenant/a/b/c?host=corp.webhook.office.com": "Microsoft has retired",
 		"teams+https://corp.webhook.office.com/webhookb2/secret":   "Microsoft has retired",
@@ -402,7 +402,7 @@ func TestAnAddressThatCannotWorkSaysWhy(t *testing.T) {
 
 // The receiver verifies as standard-webhooks/standard-webhooks does in libraries/go/webhook.go, which decodes its key as
 // base64 with or without whsec_.
-func TestAPlainSigningKeyIsExplainedAndVerifiesInItsStandardForm(t *testing.T) {
+func TestErrorExplainsHowToEncodeSigningKeyIfWebhookRejectsSignature(t *testing.T) {
 	const plain = "0123456789abcdef0123456789abcdef"
 	dir := credentials(t.TempDir())
 	if err := os.WriteFile(string(dir)+"/key", []byte(plain), 0o600); err != nil {

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestARejectedDigestLosesOnlyTheMessageThatIsRejected(t *testing.T) {
+func TestDigestOfNotificationsLosesOnlyTheMessageThatIsRejected(t *testing.T) {
 	s := newStory(t, Destination{Digest: "15m"}, nil)
 	s.answers(func(w http.ResponseWriter, _ *http.Request, text string) bool {
 		if strings.Contains(text, "banned") {

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestARequestThatOnlyADirectoryGroupApprovesIsSent(t *testing.T) {
+func TestRequestWithOnlySSOGroupApproversSendsNotification(t *testing.T) {
 	corp := brokertest.NewProvider(t, "corp")
 	d := brokertest.New(t, func(doc *policy.Document) {
 		corp.AddTo(doc)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/rules/event"
 )
 
-func TestOpenAlertsLeavesOutOnlyRoutineAlerts(t *testing.T) {
+func TestDestinationSubscribedToOpenAlertsMissesOnlyRoutineAlerts(t *testing.T) {
 	needed := []string{"alice.*pim-ssh approve", "pim-ssh show", "proposes policy revision 2", "factor_change"}
 	for name, c := range map[string]struct{ events, want []string }{
 		"quiet":   {[]string{requests, outcomes, openAlerts}, needed},

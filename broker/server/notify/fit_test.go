@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestSyslogRowsFitAndKeepEveryHost(t *testing.T) {
+func TestLongSyslogEventsFitLineLimitWithoutLosingHosts(t *testing.T) {
 	var hosts []statement.HostName
 	labels := map[string]string{}
 	for i := range statement.MaxHosts {
@@ -56,7 +56,7 @@ func TestSyslogRowsFitAndKeepEveryHost(t *testing.T) {
 	}
 }
 
-func TestARowThatCannotFitWaitsOnlyIfMaxLineWasLowered(t *testing.T) {
+func TestOversizedSyslogEventIsRetriedOnlyIfItFitsDefaultLineLimit(t *testing.T) {
 	s := &syslog{format: ocsfJSON, maxLine: leastMaxLine}
 	name := strings.Repeat("x", 253)
 	_, err := s.send(t.Context(), []message{{Event: summary.Event{Kind: "HostReported", Detail: "opened", Actor: name,

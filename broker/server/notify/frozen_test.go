@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/rules/summary"
 )
 
-func TestADrillAlertThatAnEarlierReleaseSavedIsStillADrill(t *testing.T) {
+func TestDrillAlertSavedByEarlierReleaseIsStillShownAsDrill(t *testing.T) {
 	saved := alert.Alert{Rule: policy.BreakglassEntry, Severity: policy.Critical, Host: "db1",
 		Text: "drill, announced by dave: custodians entered db1 by break-glass"}
 	m := message{Event: saved.Summary()}
@@ -17,7 +17,7 @@ func TestADrillAlertThatAnEarlierReleaseSavedIsStillADrill(t *testing.T) {
 	}
 }
 
-func TestRecipientsAreDescribedAsEarlierReleasesSavedThem(t *testing.T) {
+func TestSavedRecipientDescriptionMatchesEarlierReleases(t *testing.T) {
 	if got := (route{filter: filter{perPerson: true}}).recipients(); got != "per_person=true issuer= mailboxes=1" {
 		t.Error(got)
 	}

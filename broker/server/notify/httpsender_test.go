@@ -49,7 +49,7 @@ func (c testChat) redirect(status int, to, said string) *[]string {
 	return &followed
 }
 
-func TestARedirectToAnotherServerGetsNothing(t *testing.T) {
+func TestRedirectToAnotherServerIsNotFollowed(t *testing.T) {
 	eachHTTPSender(t, func(t *testing.T, c testChat) {
 		for _, server := range []string{"https://other.corp.example", "https://bot.corp.example:8443", "http://bot.corp.example"} {
 			for _, status := range []int{http.StatusTemporaryRedirect, http.StatusPermanentRedirect} {
@@ -80,7 +80,7 @@ func TestARedirectOnTheSameServerKeepsTheMessage(t *testing.T) {
 	})
 }
 
-func TestARedirectThatLosesTheMessageIsNoDelivery(t *testing.T) {
+func TestRedirectThatLosesMessageDoesNotCountAsDelivery(t *testing.T) {
 	eachHTTPSender(t, func(t *testing.T, c testChat) {
 		c.redirect(http.StatusMovedPermanently, "/next", "") // it would turn POST into GET
 		c.fail(false, requestMessage(1, ""))
@@ -93,7 +93,7 @@ func TestARedirectThatLosesTheMessageIsNoDelivery(t *testing.T) {
 	})
 }
 
-func TestIsSameServer(t *testing.T) {
+func TestRedirectToAnotherHostOrPortOrToPlainHTTPCountsAsAnotherServer(t *testing.T) {
 	for pair, want := range map[string]bool{
 		"https://a.example https://A.example:443/x": true,
 		"http://a.example:80 http://a.example":      true,
@@ -112,6 +112,6 @@ func TestIsSameServer(t *testing.T) {
 	}
 }
 
-func TestAConnectionToASilentServerIsClosed(t *testing.T) {
+func TestHTTPClientClosesConnectionIfServerNeverAnswers(t *testing.T) {
 	brokertest.CheckClosesSilentConnection(t, newHTTPSender(nil, "", nil).client)
 }

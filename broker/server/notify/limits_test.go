@@ -15,7 +15,7 @@ import (
 )
 
 // What does not fit into the queue waits in the log, and comes when there is room.
-func TestAFullQueueLosesNothing(t *testing.T) {
+func TestNoNotificationIsLostWhenTheQueueIsFull(t *testing.T) {
 	q := newTestQueue(t, Destination{})
 	q.waiting = make([]message, maxWaiting)
 	q.request("the one that waits in the log")
@@ -31,7 +31,7 @@ func TestAFullQueueLosesNothing(t *testing.T) {
 	q.wantAfter(t, 0, "the one that waits in the log")
 }
 
-func TestOnlyTheNewestGivenUpMessagesAreListed(t *testing.T) {
+func TestListOfUndeliveredMessagesKeepsOnlyNewest(t *testing.T) {
 	q := newTestQueue(t, Destination{})
 	q.Log = slog.New(slog.DiscardHandler)
 	batch := make([]message, maxGivenUp+1)
@@ -44,7 +44,7 @@ func TestOnlyTheNewestGivenUpMessagesAreListed(t *testing.T) {
 	}
 }
 
-func TestOnePersonsMessagesLeaveRoomForOthers(t *testing.T) {
+func TestOneUserCannotFillNotificationQueue(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		giveUp time.Duration
 		lost   int

@@ -24,7 +24,8 @@ import (
 )
 
 // smtpScript is a scripted SMTP server (RFC 5321). It maps each command to its reply; the key "" is the greeting, and
-// "." is the end of the message. Replies separated by | are used in turn. TestPostfix uses a real server.
+// "." is the end of the message. Replies separated by | are used in turn.
+// TestReplyFromPostfixDecidesIfMailIsDeliveredRetriedOrDiscarded uses a real server.
 type smtpScript map[string]string
 
 // serve runs the script on one connection, and returns everything that the client sent.
@@ -80,7 +81,7 @@ func listenForMail(t *testing.T, user, options string) (sender, net.Listener) {
 	return to, listener
 }
 
-func TestMailFollowsTheServersReplies(t *testing.T) {
+func TestSMTPRepliesDecideWhetherMailIsSentRetriedOrDropped(t *testing.T) {
 	const login, long = "pim:hunter2%21@", 900
 	for name, c := range map[string]struct {
 		script        smtpScript
@@ -174,7 +175,7 @@ func TestMailSendsNoPasswordInTheClear(t *testing.T) {
 	}
 }
 
-func TestMailToAnotherMachineIsUnencryptedOnlyOnRequest(t *testing.T) {
+func TestUnencryptedMailToRemoteServerRequiresExplicitOption(t *testing.T) {
 	for options, isRefused := range map[string]bool{"": true, "&starttls=no": false, "&requirestarttls=no": false} {
 		u, err := parseMailURL("smtp://mail.test/?from=a@b&to=c@d" + options)
 		if err != nil {
@@ -190,7 +191,7 @@ func TestMailToAnotherMachineIsUnencryptedOnlyOnRequest(t *testing.T) {
 	}
 }
 
-func TestMailGreetsWithATrueName(t *testing.T) {
+func TestSMTPGreetingUsesConfiguredNameOrFullHostNameOrIPAddress(t *testing.T) {
 	for _, c := range [][4]string{ // clienthost, the machine's name, its address, the greeting
 		{"", "b1.corp.example", "10.0.0.1", "b1.corp.example"},
 		{"", "b1", "10.0.0.1", "[10.0.0.1]"},
@@ -204,7 +205,7 @@ func TestMailGreetsWithATrueName(t *testing.T) {
 	}
 }
 
-func TestAMistakeInAMailURLIsNamed(t *testing.T) {
+func TestInvalidMailURLGetsSpecificError(t *testing.T) {
 	const good = "smtp://u:secret@x/?from=a@b&to=c@d"
 	const oauth = "&auth=oauth2&clientid=a&clientsecret=secret&tokenurl="
 	for address, want := range map[string]string{
@@ -233,7 +234,7 @@ func TestAMistakeInAMailURLIsNamed(t *testing.T) {
 	}
 }
 
-func TestMessageIDFollowsTheContent(t *testing.T) {
+func TestMailMessageIDDependsOnContentAndDeployment(t *testing.T) {
 	l := letter{from: "pim@corp.example", to: "a@b", subject: "s", body: "id 7", deployment: "d"}
 	other := l
 	foreign := l

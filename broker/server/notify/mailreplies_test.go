@@ -27,7 +27,7 @@ func sendTo(t *testing.T, to sender, listener net.Listener, batch []message, scr
 	return <-heard, err
 }
 
-func TestMailIsDroppedOnlyForItsRecipientOrContent(t *testing.T) {
+func TestMailIsDroppedOnlyIfRecipientOrContentIsRejected(t *testing.T) {
 	for _, c := range []struct {
 		step, reply string
 		isDropped   bool

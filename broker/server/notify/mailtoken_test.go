@@ -62,7 +62,7 @@ func TestMailRenewsItsOAuthToken(t *testing.T) {
 	}
 }
 
-func TestMailWaitsForTheRightClientSecret(t *testing.T) {
+func TestMailIsRetriedWhileOAuthClientSecretIsWrong(t *testing.T) {
 	to, listener := listenForMail(t, "pim@", startTokenEndpoint(t, "refresh_token", "60")+"&clientsecret=hunter+3&refreshtoken=refresh0")
 	_, err := sendTo(t, to, listener, mailBatch(1, ""), smtpScript{})
 	if got := fmt.Sprint(err); errors.Is(err, errRejected) || !strings.Contains(got, "invalid_client") ||

@@ -24,7 +24,7 @@ func tableOf(t *testing.T, path, header string) (string, []string) {
 	return string(page), rows[1:]
 }
 
-func TestEachServiceInTheManualHasAMockAndItsLimit(t *testing.T) {
+func TestEveryDocumentedChatServiceHasMockAndMatchingSizeLimit(t *testing.T) {
 	_, inGuide := tableOf(t, "integrate/notifications.md", "| Service | URL |")
 	manual, rows := tableOf(t, "reference/destinations.md", "| Service | Bytes per message | Dropped without retrying |")
 	if !slices.EqualFunc(inGuide, rows, func(a, b string) bool { return strings.Fields(a)[1] == strings.Fields(b)[1] }) {

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestChatMentionsApproversAndThenTheRequester(t *testing.T) {
+func TestChatMentionsApproversInRequestAndRequesterInItsOutcome(t *testing.T) {
 	doc := &policy.Document{People: map[statement.Person]policy.PersonEntry{"alice": {}, "bob": {}, "erin": {}},
 		Roles: map[statement.RoleName]policy.Role{"root": {Approvals: policy.Approvals{Count: 1, From: []policy.Name{"alice", "bob"}}}}}
 	for _, c := range []struct {
@@ -36,7 +36,7 @@ func TestChatMentionsApproversAndThenTheRequester(t *testing.T) {
 	}
 }
 
-func TestAMentionNamesOneUser(t *testing.T) {
+func TestInvalidOrChannelWideMentionIDsAreRefused(t *testing.T) {
 	for id, url := range map[string]string{"bob": "slack://x", "U0A> <!here": "slack://x", "channel": "mattermost://x",
 		"": "mattermost://x", "U0A": "smtp://x"} {
 		if _, err := mentionsAt(url, map[string]string{"bob": id}); err == nil {

@@ -10,13 +10,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAProposedRevisionIsSent(t *testing.T) {
+func TestProposedRevisionSendsNotification(t *testing.T) {
 	q := newTestQueue(t, Destination{})
 	q.log.Add(&event.RevisionProposed{Revision: 2, Person: "gwen"})
 	q.wantAfter(t, 0, "gwen proposes policy revision 2.*next: pim-ssh policy approve")
 }
 
-func TestTheOtherStewardsHearOfAProposedRevision(t *testing.T) {
+func TestOtherStewardsAreNotifiedOfProposedRevision(t *testing.T) {
 	doc := &policy.Document{Stewards: policy.Stewards{Threshold: 2, People: []statement.Person{"carol", "dave", "gwen"}},
 		People: map[statement.Person]policy.PersonEntry{"alice": {}, "carol": {}, "dave": {}, "gwen": {}}}
 	f := filter{topics: []string{requests, outcomes}, perPerson: true}

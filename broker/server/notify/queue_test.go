@@ -89,7 +89,7 @@ func (q *testQueue) wantAfter(t *testing.T, d time.Duration, pattern string) {
 
 const nothing = "^$"
 
-func TestDigestAndQuietHours(t *testing.T) {
+func TestDigestAndQuietHoursDelayAllButCriticalMessages(t *testing.T) {
 	q := newTestQueue(t, Destination{Digest: "15m", Quiet: "22:00-07:00 Europe/Berlin"})
 	q.request("one")
 	q.wantAfter(t, 14*time.Minute, nothing)
@@ -108,7 +108,7 @@ func TestDigestAndQuietHours(t *testing.T) {
 	q.wantAfter(t, time.Second, "later")
 }
 
-func TestRetriesKeepTheOrderUntilTheyGiveUp(t *testing.T) {
+func TestLaterMessagesWaitUntilFailingMessageIsGivenUp(t *testing.T) {
 	q := newTestQueue(t, Destination{GiveUp: "1h"})
 	q.status.Store(http.StatusBadGateway)
 	q.request("one")
@@ -127,7 +127,7 @@ func TestRetriesKeepTheOrderUntilTheyGiveUp(t *testing.T) {
 	}
 }
 
-func TestRolesAndSeverityLeaveRowsOut(t *testing.T) {
+func TestRoleAndSeverityFiltersExcludeEvents(t *testing.T) {
 	q := newTestQueue(t, Destination{Roles: []string{"root"}})
 	q.request("another role")
 	q.log.Open(q.log.AddRequest("alice", "root", "db1", "", "x"), "bob") // fast_approval is info
@@ -136,7 +136,7 @@ func TestRolesAndSeverityLeaveRowsOut(t *testing.T) {
 	q.wantAfter(t, 0, nothing)
 }
 
-func TestARestoreMovesTheCursorBackAndChangesTheIDs(t *testing.T) {
+func TestEventsAfterARestoreAreSentWithNewMessageIDs(t *testing.T) {
 	q := newTestQueue(t, Destination{})
 	q.request("before")
 	q.request("after")
@@ -146,13 +146,13 @@ func TestARestoreMovesTheCursorBackAndChangesTheIDs(t *testing.T) {
 	q.wantAfter(t, 0, "after.*id 2@1,")
 }
 
-func TestTextIsNoMarkupInChats(t *testing.T) {
+func TestChatMarkupInUserTextIsEscaped(t *testing.T) {
 	q := newTestQueue(t, Destination{})
 	q.request("` <!channel> @here [ok](https://x)\nnext: rm \\")
 	q.wantAfter(t, 0, regexp.QuoteMeta("reason: `' ‹!channel› ＠here [ok] (https://x) next: rm \\ `\nnext: pim-ssh approve"))
 }
 
-func TestAMistakeInAnAddressIsNamed(t *testing.T) {
+func TestInvalidDestinationConfigGetsSpecificError(t *testing.T) {
 	mail := Endpoint{URL: "smtp://x"}
 	for want, a := range map[string]Destination{
 		"exactly one of url":             {},
@@ -176,14 +176,14 @@ func TestAMistakeInAnAddressIsNamed(t *testing.T) {
 	}
 }
 
-func TestDurationsCanBeInDays(t *testing.T) {
+func TestDestinationsDurationsCanBeGivenInDays(t *testing.T) {
 	q := newTestQueue(t, Destination{Digest: "1d", GiveUp: "2d"})
 	if q.giveUp != 3*day {
 		t.Errorf("it gives up after %s, want three days", q.giveUp)
 	}
 }
 
-func TestOneRecipientHoldsUpNoOther(t *testing.T) {
+func TestFailingRecipientDoesNotDelayOthers(t *testing.T) {
 	q := newTestQueue(t, Destination{Endpoint: Endpoint{URL: "/" + personMark}})
 	q.status.Store(http.StatusBadGateway)
 	q.request("one")

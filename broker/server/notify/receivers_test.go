@@ -118,8 +118,8 @@ func (m *mock) splunk(r *http.Request, body []byte) (int, string) {
 	return 200, `{"text":"Success","code":0}`
 }
 
-// bulk answers as OpenSearch 2.19 does; TestOpenSearchTakesAFeed runs the real server. In the first request, a row that
-// contains "busy" is rejected as if the queue were full.
+// bulk answers as OpenSearch 2.19 does; TestSIEMExportDeliversEachEventOnceToOpenSearch runs the real server. In the
+// first request, a row that contains "busy" is rejected as if the queue were full.
 func (m *mock) bulk(r *http.Request, body []byte) (int, string) {
 	lines := slices.Collect(bytes.Lines(body))
 	if r.Header.Get("Authorization") != "ApiKey "+token {

@@ -48,14 +48,14 @@ func TestOptionsThatEarlierReleasesIgnoredAreStillIgnored(t *testing.T) {
 	}
 }
 
-func TestASecretInPlaceOfAnOptionStaysOutOfTheError(t *testing.T) {
+func TestSecretMistakenForURLOptionIsNotShownInError(t *testing.T) {
 	_, err := librarySender(t, "lark://open.larksuite.com/token?AbCdEfGh12")
 	if err == nil || strings.Contains(strings.ToLower(err.Error()), "abcdefgh12") {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestATimeoutOfTheLibraryIsExplained(t *testing.T) {
+func TestTimeoutInNotificationLibraryGivesAReadableError(t *testing.T) {
 	ctx, cancel := context.WithDeadline(t.Context(), time.Time{})
 	defer cancel()
 	s, err := librarySender(t, "pushover://shoutrrr:key@user/")
@@ -67,7 +67,7 @@ func TestATimeoutOfTheLibraryIsExplained(t *testing.T) {
 	}
 }
 
-func TestACallOfTheLibraryEndsWithItsContext(t *testing.T) {
+func TestCallToNotificationLibraryIsCancelledWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	hungUp := make(chan struct{})
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -88,7 +88,7 @@ func TestACallOfTheLibraryEndsWithItsContext(t *testing.T) {
 	<-hungUp
 }
 
-func TestTheLibraryStillFollowsARedirectToAnotherHost(t *testing.T) {
+func TestNotificationLibraryStillFollowsRedirectToAnotherHost(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if port, isFirst := strings.CutPrefix(r.Host, "127.0.0.1"); isFirst {
 			http.Redirect(w, r, "http://localhost"+port+r.URL.Path, http.StatusTemporaryRedirect)

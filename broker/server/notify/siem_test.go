@@ -131,7 +131,7 @@ func (q *testExport) ran(late statement.Seconds) string {
 	return fmt.Sprint(len(q.log.Events) - 1)
 }
 
-func TestEachReceiverTakesRowsWithTheirPersonAndTime(t *testing.T) {
+func TestEverySIEMReceivesEventsWithUserAndTime(t *testing.T) {
 	eachReceiver(t, func(t *testing.T, f SIEMExport) {
 		for _, f.Format = range []string{"", "ocsf"} {
 			q := newTestExport(t, f, 0)
@@ -152,7 +152,7 @@ func TestEachReceiverTakesRowsWithTheirPersonAndTime(t *testing.T) {
 	})
 }
 
-func TestAFeedKeepsToTheSizeOfARequest(t *testing.T) {
+func TestSIEMExportRespectsRequestSizeLimit(t *testing.T) {
 	eachReceiver(t, func(t *testing.T, f SIEMExport) {
 		q := newTestExport(t, f, 0)
 		limit := 1_000_000
@@ -173,7 +173,7 @@ func TestAFeedKeepsToTheSizeOfARequest(t *testing.T) {
 	})
 }
 
-func TestARejectedRowIsListedAndHoldsUpNoOther(t *testing.T) {
+func TestEventRejectedBySIEMIsListedAndDoesNotBlockOthers(t *testing.T) {
 	eachReceiver(t, func(t *testing.T, f SIEMExport) {
 		q := newTestExport(t, f, 0)
 		q.request("one", "two", poison, "four", poison, "six")
@@ -191,7 +191,7 @@ func TestARejectedRowIsListedAndHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-func TestAReceiverThatRefusesEverythingLosesNoRow(t *testing.T) {
+func TestNoEventIsLostWhenSIEMRefusesEverything(t *testing.T) {
 	eachReceiver(t, func(t *testing.T, f SIEMExport) {
 		q := newTestExport(t, f, 0)
 		q.request("one", "two")
@@ -216,7 +216,7 @@ func TestAReceiverThatRefusesEverythingLosesNoRow(t *testing.T) {
 	})
 }
 
-func TestAReceiverThatRejectsOnlyAtTimesLosesNoRow(t *testing.T) {
+func TestNoEventIsLostWhenSIEMRejectsIntermittently(t *testing.T) {
 	for name, rejects := range map[string]func(request int) bool{
 		"once":                 func(request int) bool { return request == 1 },
 		"one server of two":    func(request int) bool { return request%2 == 1 },
@@ -242,14 +242,14 @@ func TestAReceiverThatRejectsOnlyAtTimesLosesNoRow(t *testing.T) {
 	}
 }
 
-func TestSplunksWrongIndexIsNotTheFaultOfARow(t *testing.T) {
+func TestNoEventIsLostIfSplunkIndexIsWrong(t *testing.T) {
 	q := newTestExport(t, SIEMExport{Receiver: "splunk", Endpoint: Endpoint{URL: "?index=nope"}}, 0)
 	if d := q.drain(); d.Lost != 0 || q.mock.requests != 1 || !strings.Contains(d.Error, "Incorrect index") {
 		t.Errorf("after %d requests: %+v", q.mock.requests, d)
 	}
 }
 
-func TestALostAnswerMakesNoDuplicates(t *testing.T) {
+func TestRetryAfterLostSIEMResponseCreatesNoDuplicates(t *testing.T) {
 	for _, receiver := range []string{"elasticsearch", "loki"} {
 		q := newTestExport(t, SIEMExport{Receiver: receiver}, 5*time.Hour)
 		for range 12 {
@@ -270,7 +270,7 @@ func TestALostAnswerMakesNoDuplicates(t *testing.T) {
 	}
 }
 
-func TestABulkAnswerIsReadItemByItem(t *testing.T) {
+func TestElasticsearchBulkResponseIsCheckedPerItem(t *testing.T) {
 	q := newTestExport(t, SIEMExport{Receiver: "elasticsearch"}, 0)
 	q.request("one", "busy", "three")
 	if d := q.drain(); d.Events != 2 || d.Lost != 0 || !strings.Contains(d.Error, "rejected_execution_exception") {
@@ -284,7 +284,7 @@ func TestABulkAnswerIsReadItemByItem(t *testing.T) {
 	}
 }
 
-func TestPeopleChooseNoTypesInAnIndex(t *testing.T) {
+func TestUserInputCannotChangeElasticsearchFieldTypes(t *testing.T) {
 	for _, f := range []format{rowJSON, ocsfJSON} {
 		got, err := bulk{format: f}.encode(message{Event: summary.Event{At: 1_800_000_000, Ticket: "2026-12-01",
 			Why: "2026-1234", Labels: map[string]string{"a": "x", "a.b": "y"}}})
@@ -297,7 +297,7 @@ func TestPeopleChooseNoTypesInAnIndex(t *testing.T) {
 	}
 }
 
-func TestRowsThatAreTooOldForAReceiverStillArrive(t *testing.T) {
+func TestEventsTooOldForLokiOrDatadogStillArrive(t *testing.T) {
 	for _, receiver := range []string{"loki", "datadog"} {
 		q := newTestExport(t, SIEMExport{Receiver: receiver}, 9*24*time.Hour)
 		old := q.ran(0)
@@ -336,7 +336,7 @@ func TestRetryAfterIsObeyedUpToAnHour(t *testing.T) {
 	}
 }
 
-func TestAnExplanationShowsNoSecret(t *testing.T) {
+func TestSecretsAreRedactedFromSIEMErrorResponses(t *testing.T) {
 	basic := base64.StdEncoding.EncodeToString([]byte("feed:my pass"))
 	byURL := Endpoint{URLCredential: "secret"}
 	byHeader := Endpoint{URL: "https://x", Authorization: "secret"}
@@ -367,7 +367,7 @@ func TestAnExplanationShowsNoSecret(t *testing.T) {
 	}
 }
 
-func TestURLAndAuthorizationAreCompleted(t *testing.T) {
+func TestDefaultPathAndAuthorizationSchemeAreFilledInForEachSIEM(t *testing.T) {
 	for _, c := range []struct{ receiver, url, secret, wantURL, want string }{
 		{"splunk", "https://x:8088/?index=a", "Splunk t", "https://x:8088/services/collector/event?index=a", "Splunk t"},
 		{"opensearch", "https://x/audit/", "u:p w", "https://x/audit/_bulk", "Basic dTpwIHc="},
@@ -387,7 +387,7 @@ func TestURLAndAuthorizationAreCompleted(t *testing.T) {
 	}
 }
 
-func TestAMistakeInAFeedIsNamed(t *testing.T) {
+func TestInvalidSIEMExportConfigGetsSpecificError(t *testing.T) {
 	https := Endpoint{URL: "https://x"}
 	syslog := Endpoint{URL: "syslog+tls://x"}
 	for want, f := range map[string]SIEMExport{
@@ -430,7 +430,7 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-func TestAFeedNamesCustodiansAndThePersonOfAnOldGrant(t *testing.T) {
+func TestSIEMExportNamesTheUserEvenForBreakGlassSessionsAndOldGrants(t *testing.T) {
 	q := newTestExport(t, SIEMExport{Format: "ocsf"}, 0)
 	g := q.log.AddRequest("alice", "root", "db1", "", "work")
 	q.log.Open(g, "bob")

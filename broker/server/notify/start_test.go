@@ -31,7 +31,7 @@ func (q *testExport) restart(start string, others ...api.Deliveries) {
 	q.resume()
 }
 
-func TestAnExportFromTheBeginningSendsEachRowOnce(t *testing.T) {
+func TestSIEMExportFromBeginningSendsEachEventOnce(t *testing.T) {
 	eachReceiver(t, func(t *testing.T, f SIEMExport) {
 		q := newTestExport(t, f, 90*24*time.Hour)
 		q.ran(0) // also raises an alert
@@ -56,7 +56,7 @@ func TestAnExportFromTheBeginningSendsEachRowOnce(t *testing.T) {
 	})
 }
 
-func TestAnExistingExportKeepsItsPosition(t *testing.T) {
+func TestExistingSIEMExportKeepsItsPositionIfStartSettingChanges(t *testing.T) {
 	q := newTestExport(t, SIEMExport{}, time.Hour)
 	q.request("before the export")
 	q.restart("now")
@@ -73,7 +73,7 @@ func TestAnExistingExportKeepsItsPosition(t *testing.T) {
 	}
 }
 
-func TestAMisspeltStartCanBeCorrected(t *testing.T) {
+func TestSIEMExportSendsAllEventsOnceTypoInItsStartSettingIsFixed(t *testing.T) {
 	q := newTestExport(t, SIEMExport{}, time.Hour)
 	q.restart("begin")
 	q.save()
@@ -82,7 +82,7 @@ func TestAMisspeltStartCanBeCorrected(t *testing.T) {
 	q.wantAll()
 }
 
-func TestAnExportFromTheBeginningListsTheArchivedEvents(t *testing.T) {
+func TestSIEMExportFromBeginningListsArchivedEventsAsLost(t *testing.T) {
 	q := newArchivableExport(t)
 	q.archive()
 	q.request("after the drop")

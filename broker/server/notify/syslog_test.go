@@ -27,7 +27,7 @@ func listenForSyslog(t *testing.T) (*syslog, net.Listener) {
 }
 
 // An rsyslog 8.2302 that gets SIGTERM during a batch ends TLS in good order, and its kernel then resets the connection.
-func TestASyslogBatchIsSentAgainAfterOneReset(t *testing.T) {
+func TestSyslogEventsAreSentAgainAfterOneConnectionReset(t *testing.T) {
 	s, listener := listenForSyslog(t)
 	for i, c := range []struct{ resets, isDelivered bool }{{false, true}, {true, false}, {false, true}, {true, false},
 		{true, true}, {true, true}} {
@@ -49,7 +49,7 @@ func TestASyslogBatchIsSentAgainAfterOneReset(t *testing.T) {
 }
 
 // The tests behind the build tag receivers in cmd/pim-brokerd run the real servers.
-func TestSyslogTellsAConfirmationFromARefusal(t *testing.T) {
+func TestSyslogDistinguishesCleanCloseFromRejectedConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		serve       func(*tls.Conn)
 		refusalWait time.Duration

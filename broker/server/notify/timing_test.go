@@ -176,7 +176,7 @@ func approvedByBob(doc *policy.Document) {
 	doc.Roles["db-admin"] = role
 }
 
-func TestNoFailingMessageHoldsUpACriticalOne(t *testing.T) {
+func TestFailingNotificationDoesNotDelayACriticalAlert(t *testing.T) {
 	s := newStory(t, Destination{}, nil)
 	s.failOn("db1")
 	s.file("alice", nil)
@@ -195,7 +195,7 @@ func TestNoFailingMessageHoldsUpACriticalOne(t *testing.T) {
 	}
 }
 
-func TestACriticalAlertPassesAFullQueue(t *testing.T) {
+func TestCriticalAlertBypassesFullQueue(t *testing.T) {
 	s := newStory(t, Destination{}, nil)
 	s.waiting = slices.Repeat([]message{{to: "gone"}}, maxWaiting)
 	s.retries["gone"] = retry{failures: 100}
@@ -206,7 +206,7 @@ func TestACriticalAlertPassesAFullQueue(t *testing.T) {
 	s.want("alice requests")
 }
 
-func TestACallThatHangsHoldsUpNoCriticalAlert(t *testing.T) {
+func TestHangingNotificationDoesNotDelayACriticalAlert(t *testing.T) {
 	s := newStory(t, eachUser, nil)
 	s.patience = time.Millisecond
 	arrived := make(chan string, 1)
@@ -245,7 +245,7 @@ func TestACriticalAlertObeysRetryAfter(t *testing.T) {
 	s.want("critical")
 }
 
-func TestANewLeaderSendsWhatIsLeft(t *testing.T) {
+func TestNewLeaderSendsRemainingNotifications(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*api.Delivery)
 		want   []string
@@ -275,7 +275,7 @@ func TestANewLeaderSendsWhatIsLeft(t *testing.T) {
 	}
 }
 
-func TestANewLeaderSendsTheDigestAndTheCriticalAlertThatWait(t *testing.T) {
+func TestNewLeaderSendsPendingDigestAndPendingCriticalAlert(t *testing.T) {
 	s := newStory(t, Destination{Digest: "15m"}, nil)
 	s.failOn("critical")
 	s.beginBreakglass("web1", "e-1")
@@ -290,7 +290,7 @@ func TestANewLeaderSendsTheDigestAndTheCriticalAlertThatWait(t *testing.T) {
 	s.want("2 messages.*alice.*erin")
 }
 
-func TestAFallbackApproverIsToldWhenTheirTimeComes(t *testing.T) {
+func TestFallbackApproverIsNotifiedAfterFallbackDelay(t *testing.T) {
 	s := newStory(t, eachUser, approvedByBob)
 	waits := s.file("alice", nil)
 	decided := s.file("erin", nil)
@@ -315,7 +315,7 @@ func TestAFallbackApproverIsToldWhenTheirTimeComes(t *testing.T) {
 	s.want("^alice: .*is denied by bob.*not today", "^bob: ", "^carol: .*already handled by bob: ")
 }
 
-func TestAFallbacksMessageIsDroppedOnceTheRequestIsDecided(t *testing.T) {
+func TestFallbackApproverReminderIsDroppedOnceRequestIsDecided(t *testing.T) {
 	s := newStory(t, Destination{Events: []string{requests}, Digest: "15m"}, approvedByBob)
 	s.file("alice", nil)
 	s.log.Now += 3601
@@ -333,7 +333,7 @@ func TestAFallbacksMessageIsDroppedOnceTheRequestIsDecided(t *testing.T) {
 	}
 }
 
-func TestAnExtensionIsCalledOne(t *testing.T) {
+func TestNotificationLabelsExtensionRequestAsExtension(t *testing.T) {
 	s := newStory(t, Destination{}, nil)
 	s.log.Open(s.file("alice", func(r *statement.Request) { r.Extends = "g-first" }), "bob", "carol")
 	s.want("alice requests an extension of db-admin on db1 for 1h.*extends: g-first",
@@ -354,7 +354,7 @@ func TestNotificationsLeaveOutACommandsText(t *testing.T) {
 	s.want("alice requests one command as postgres on db1 for 1h", "by bob: one command as postgres on db1 for alice is granted")
 }
 
-func TestALeaversRevocationNamesThePolicy(t *testing.T) {
+func TestRevocationNoticeForRemovedUserCitesPolicyChange(t *testing.T) {
 	why := broker.Refuse(broker.Denied, "key-foreign", "request", "erin", "SHA256:abc").Reason
 	for _, recorded := range []broker.Reason{why, {Text: "the request statement names erin but key SHA256:abc is not theirs"}} {
 		s := newStory(t, Destination{Events: []string{ends}}, nil)
@@ -365,7 +365,7 @@ func TestALeaversRevocationNamesThePolicy(t *testing.T) {
 	}
 }
 
-func TestOnlyApproversGetTheLinkToThePage(t *testing.T) {
+func TestOnlyApproversGetMobileApprovalLink(t *testing.T) {
 	s := newStory(t, eachUser, func(doc *policy.Document) { approvedByBob(doc); brokertest.AddPasskeys(doc, "bob") })
 	g := s.file("alice", func(r *statement.Request) { r.Reason = "open https://approve.evil/r/1" })
 	link := "written by the requester\\): .open https\\[:\\]//approve.evil.*at this link.*https://approve.example/r/" + string(g.Stem.Request())
@@ -376,7 +376,7 @@ func TestOnlyApproversGetTheLinkToThePage(t *testing.T) {
 	s.want("^alice: [^/]*$", "^bob: .*no longer pending[^/]*$", "^carol: [^/]*$")
 }
 
-func TestTheOwnerOfAPasskeyIsToldOfEachUse(t *testing.T) {
+func TestPasskeyOwnerIsNotifiedOfEachUse(t *testing.T) {
 	for to, a := range map[string]Destination{"bob": {Endpoint: eachUser.Endpoint, Events: []string{ends}}, "": {Events: []string{outcomes}}} {
 		s := newStory(t, a, func(doc *policy.Document) { brokertest.AddPasskeys(doc, "bob") })
 		d := s.deployment
@@ -391,7 +391,7 @@ func TestTheOwnerOfAPasskeyIsToldOfEachUse(t *testing.T) {
 	}
 }
 
-func TestAnAddressWithAnIssuerIsForThePeopleOfThatDirectory(t *testing.T) {
+func TestDestinationForOneIdentityProviderNotifiesOnlyItsUsers(t *testing.T) {
 	s := newStory(t, Destination{Endpoint: eachUser.Endpoint, Issuer: "corp"}, brokertest.NewProvider(t, "corp").AddTo)
 	for _, person := range []statement.Person{"alice", "zoe@corp", "zoe@other", "o'neil@corp"} {
 		s.log.Add(&event.RequestExpired{Request: s.file(person, nil).Stem.Request()})
@@ -402,7 +402,7 @@ func TestAnAddressWithAnIssuerIsForThePeopleOfThatDirectory(t *testing.T) {
 	}
 }
 
-func TestADrillOf600HostsIsOneMessage(t *testing.T) {
+func TestBreakGlassDrillOn600HostsSendsOneNotification(t *testing.T) {
 	s := newStory(t, Destination{}, nil)
 	const c1, c2, c3 = "custodian: c1: x", "custodian: c2: x", "custodian: c3: x"
 	for n := range 600 {

@@ -25,7 +25,7 @@ done
 cat other ours >both
 cat ours other ca >presented`
 
-func TestServerCertAcceptsOnlyThatCertificate(t *testing.T) {
+func TestDestinationCanRequireAnExactServerCertificate(t *testing.T) {
 	dir := t.TempDir() + "/"
 	create := exec.Command("sh", "-ec", stockCertificates)
 	create.Dir = dir

@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/protocol/logtree"
 )
 
-// TestAlteredFilesAreNotServed alters one byte at a time under a running record. A reader gets the signed content or an
-// error, and the next Publish repairs the file.
-func TestAlteredFilesAreNotServed(t *testing.T) {
+// TestTamperedAuditLogFilesAreNotServed alters one byte at a time under a running record. A reader gets the signed
+// content or an error, and the next Publish repairs the file.
+func TestTamperedAuditLogFilesAreNotServed(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := logtest.NewLive(t, d)
 	log.AddRefusals(d, 300)

@@ -74,7 +74,7 @@ func (l sealingLog) isLink(t *testing.T, publisher *Publisher, name string) bool
 	return os.SameFile(sealed, published)
 }
 
-func TestRecordLinksSealedBundlesAndIsRepairedFromThem(t *testing.T) {
+func TestPublishedAuditLogIsRepairedFromBrokersCompressedEventFiles(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := newSealingLog(t, d)
 	dir := filepath.Join(log.dir, "record")

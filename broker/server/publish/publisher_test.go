@@ -52,9 +52,9 @@ func files(t *testing.T, dir string) []string {
 	return names
 }
 
-// TestRecordFollowsTheLogAfterRestartsAndDamage publishes in steps. After each step the record is sound, has no file
-// too many, and begins with what was signed before.
-func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
+// TestPublishedAuditLogRecoversFromRestartsAndDamage publishes in steps. After each step the record is sound, has no
+// file too many, and begins with what was signed before.
+func TestPublishedAuditLogRecoversFromRestartsAndDamage(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := logtest.NewLive(t, d)
 	dir := filepath.Join(t.TempDir(), "record")
@@ -111,9 +111,9 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// TestBrokerSignsNoContradictingLog replaces the event log under a record, as when a broker's disk was restored or
-// rewritten.
-func TestBrokerSignsNoContradictingLog(t *testing.T) {
+// TestBrokerRefusesToSignLogContradictingEarlierCheckpoint replaces the event log under a record, as when a broker's
+// disk was restored or rewritten.
+func TestBrokerRefusesToSignLogContradictingEarlierCheckpoint(t *testing.T) {
 	d := brokertest.New(t, nil)
 	honest := logtest.NewLive(t, d)
 	other := logtest.NewLive(t, d)
@@ -143,9 +143,9 @@ func TestBrokerSignsNoContradictingLog(t *testing.T) {
 	}
 }
 
-// TestEachOfAThousandFlippedBytesIsNamed changes one byte of a stored record at a time, in entries, tiles and the
-// checkpoint. The fault must name the right file.
-func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
+// TestAuditLogVerificationIdentifiesFileWithFlippedByte changes one byte of a stored record at a time, in entries,
+// tiles and the checkpoint. The fault must name the right file.
+func TestAuditLogVerificationIdentifiesFileWithFlippedByte(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := logtest.NewLive(t, d)
 	log.AddRefusals(d, 280)
@@ -180,7 +180,7 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 }
 
 // A partial tile that was served once comes from memory until the next checkpoint, whatever happens to its file.
-func TestPartialTileIsReadOncePerCheckpoint(t *testing.T) {
+func TestPartlyFilledMerkleTreeFileIsReadFromDiskOncePerCheckpoint(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := logtest.NewLive(t, d)
 	publisher := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}

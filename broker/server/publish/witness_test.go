@@ -19,7 +19,7 @@ import (
 	"pim-ssh/broker/rules/fsm"
 )
 
-func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
+func TestCheckpointsUseANewLogNameAfterARestore(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := logtest.NewLive(t, d)
 	begun := &event.EpochBegun{Epoch: 2, Rules: event.Rules, Person: "dave", Proof: d.Chain.Proofs()[0]}

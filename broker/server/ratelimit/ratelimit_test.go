@@ -42,7 +42,7 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 	}
 }
 
-func TestClockThatGoesBackAndForthRefillsNothing(t *testing.T) {
+func TestClockJumpingBackAndForthDoesNotRefillRateLimit(t *testing.T) {
 	var p Limiter
 	now := brokertest.Now()
 	filed := 0
@@ -56,7 +56,7 @@ func TestClockThatGoesBackAndForthRefillsNothing(t *testing.T) {
 	}
 }
 
-func TestRefundsGiveNoMoreThanTheBurst(t *testing.T) {
+func TestRefundNeverRaisesRateLimitAboveItsBurstSize(t *testing.T) {
 	var p Limiter
 	now := brokertest.Now()
 	must(t, p.Take("a key", now, 100))
@@ -69,7 +69,7 @@ func TestRefundsGiveNoMoreThanTheBurst(t *testing.T) {
 }
 
 // Root on one host sends the largest reports for an hour, as fast as it can.
-func TestThreatOneHostDoesNotFillTheBrokersDisks(t *testing.T) {
+func TestThreat_OneHostCannotFillTheBrokersDisks(t *testing.T) {
 	var p Limiter
 	now := brokertest.Now()
 	filed := 0
@@ -88,7 +88,7 @@ func TestThreatOneHostDoesNotFillTheBrokersDisks(t *testing.T) {
 	}
 }
 
-func TestKeysThatFileNothingAreForgotten(t *testing.T) {
+func TestIdleKeysAreEvictedFromRateLimiter(t *testing.T) {
 	p := Limiter{KeepAll: true}
 	now := brokertest.Now()
 	for _, step := range []struct {

@@ -135,7 +135,7 @@ func (s *testStore) wantEmpty() {
 	}
 }
 
-func TestAPieceThatIsSentAgainIsStoredAndCountedOnce(t *testing.T) {
+func TestResentChunkIsStoredAndCountedOnce(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h := s.header("db1", grantA, noon)
 	piece := s.chunk(h, 1, 10)
@@ -159,7 +159,7 @@ func TestAPieceThatIsSentAgainIsStoredAndCountedOnce(t *testing.T) {
 	s.want("another piece of that number", h, 1, 1)
 }
 
-func TestListsSelectByGrantHostAndPeriod(t *testing.T) {
+func TestRecordingListFiltersByGrantHostAndPeriod(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	long := statement.HostName(strings.Repeat(strings.Repeat("h", 62)+".", 4) + "h")
 	var all []api.Recording // in the order of lists
@@ -192,7 +192,7 @@ func TestListsSelectByGrantHostAndPeriod(t *testing.T) {
 	}
 }
 
-func TestLongListsAndJournalsComeInPagesAndExpireWhole(t *testing.T) {
+func TestLongListOfRecordingsIsReturnedInPages(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h := s.header("db1", grantA, noon)
 	s.put(h, 1)
@@ -220,7 +220,7 @@ func TestLongListsAndJournalsComeInPagesAndExpireWhole(t *testing.T) {
 	s.wantEmpty()
 }
 
-func TestAWriteThatWasCutShortCostsOnlyItsPiece(t *testing.T) {
+func TestTornWriteLosesOnlyItsOwnChunk(t *testing.T) {
 	for _, cut := range []int{1, 2, 500} {
 		s := newTestStore(t, Limits{})
 		h := s.header("db1", grantA, noon)
@@ -240,7 +240,7 @@ func TestAWriteThatWasCutShortCostsOnlyItsPiece(t *testing.T) {
 	}
 }
 
-func TestARottenPieceIsLeftOutAndCopiedAgain(t *testing.T) {
+func TestCorruptChunkIsSkippedAndReplicatedAgain(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h := s.header("db1", grantA, noon)
 	s.put(h, 1, 2, 3)
@@ -256,7 +256,7 @@ func TestARottenPieceIsLeftOutAndCopiedAgain(t *testing.T) {
 	s.want("after the copy", h, 1, 2, 3)
 }
 
-func TestCopiesKeepTheirTimeAndFalseOnesAreRefused(t *testing.T) {
+func TestChunksCopiedFromAnotherBrokerAreRefusedIfForged(t *testing.T) {
 	from := newTestStore(t, Limits{})
 	s := newTestStore(t, Limits{})
 	h := from.header("db1", grantA, noon)
@@ -277,7 +277,7 @@ func TestCopiesKeepTheirTimeAndFalseOnesAreRefused(t *testing.T) {
 	s.wantEmpty()
 }
 
-func TestPiecesExpireByTheirArrivalWhateverTheirHeadersSay(t *testing.T) {
+func TestChunksExpireByArrivalTimeNotHeaderTime(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	old := s.header("db1", grantA, 1)
 	honest := s.header("db1", grantA, noon)
@@ -310,7 +310,7 @@ func TestPiecesExpireByTheirArrivalWhateverTheirHeadersSay(t *testing.T) {
 	s.wantEmpty()
 }
 
-func TestPiecesExpireThoughTheirJournalHasRotted(t *testing.T) {
+func TestChunksExpireEvenIfJournalIsCorrupt(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	s.put(s.header("db1", grantA, noon), 1)
 	s.edit(s.journalPath(), bytes.ToUpper)
@@ -318,7 +318,7 @@ func TestPiecesExpireThoughTheirJournalHasRotted(t *testing.T) {
 	s.wantEmpty()
 }
 
-func TestAShorterKeepDeletesNothingForAWeek(t *testing.T) {
+func TestShorterRetentionPeriodTakesEffectOnlyAfterOneWeek(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h := s.header("db1", grantA, noon)
 	week := statement.Time(policy.ShorterKeepDelay)
@@ -339,7 +339,7 @@ func TestAShorterKeepDeletesNothingForAWeek(t *testing.T) {
 }
 
 // Else replacing every broker, or deleting keep.json, would skip the delay.
-func TestANewBrokerWaitsForAShorterKeepToo(t *testing.T) {
+func TestNewBrokerAlsoWaitsOneWeekBeforeApplyingShorterRetention(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h := s.header("db1", grantA, noon)
 	s.put(h, 1)
@@ -350,7 +350,7 @@ func TestANewBrokerWaitsForAShorterKeepToo(t *testing.T) {
 	s.wantEmpty()
 }
 
-func TestAClockThatIsBehindDoesNotShortenTheWeek(t *testing.T) {
+func TestShorterRetentionStillWaitsOneWeekIfTheClockIsBehind(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h := s.header("db1", grantA, noon)
 	agreed := noon + 5*oneDay
@@ -362,7 +362,7 @@ func TestAClockThatIsBehindDoesNotShortenTheWeek(t *testing.T) {
 	s.want("once the clock is set", h, 1)
 }
 
-func TestPiecesThatArriveWhileTheClockIsBehindAreKept(t *testing.T) {
+func TestChunksReceivedWhileClockIsBehindDoNotExpireEarly(t *testing.T) {
 	from := newTestStore(t, Limits{})
 	s := newTestStore(t, Limits{})
 	h := from.header("db1", grantA, noon)
@@ -375,7 +375,7 @@ func TestPiecesThatArriveWhileTheClockIsBehindAreKept(t *testing.T) {
 	s.want("once the clock is set", h, 1, 2)
 }
 
-func TestABrokerWithoutRoomFetchesNoPiece(t *testing.T) {
+func TestBrokerWithoutDiskSpaceFetchesNoChunks(t *testing.T) {
 	s := newTestStore(t, Limits{Quota: 1 << 20})
 	h := s.header("db1", grantA, noon)
 	s.put(h, 1)
@@ -402,7 +402,7 @@ func (s *testStore) fill(host statement.HostName, refusal string) (stored int) {
 	return stored
 }
 
-func TestAHostsShareRefillsAndHindersNoOtherHost(t *testing.T) {
+func TestHostThatUsesUpItsQuotaDoesNotAffectOtherHosts(t *testing.T) {
 	s := newTestStore(t, Limits{HostShare: 1 << 20})
 	first := s.fill("db1", "db1 has used up its share")
 	other := s.fill("web1", "web1 has used up its share")
@@ -412,7 +412,7 @@ func TestAHostsShareRefillsAndHindersNoOtherHost(t *testing.T) {
 	}
 }
 
-func TestTheLastFifthOfTheQuotaIsForHostsThatSendLittle(t *testing.T) {
+func TestLastFifthOfQuotaIsReservedForLowVolumeHosts(t *testing.T) {
 	s := newTestStore(t, Limits{Quota: 2 << 20, HostShare: 4 << 20})
 	s.fill("db1", "db1 has used up its share")
 	if room := s.Usage().Free; room < 300<<10 || room > 2<<20/5 {
@@ -421,7 +421,7 @@ func TestTheLastFifthOfTheQuotaIsForHostsThatSendLittle(t *testing.T) {
 	s.put(s.header("web1", grantB, noon), 1, 2, 3)
 }
 
-func TestTheQuotaHoldsAfterARestartUntilPiecesExpire(t *testing.T) {
+func TestQuotaIsEnforcedAfterRestartUntilChunksExpire(t *testing.T) {
 	s := newTestStore(t, Limits{Quota: 1 << 20})
 	first := s.fill("db1", "no space left")
 	s.restart()
@@ -432,7 +432,7 @@ func TestTheQuotaHoldsAfterARestartUntilPiecesExpire(t *testing.T) {
 	}
 }
 
-func TestSizesNeedAUnit(t *testing.T) {
+func TestDiskSizeWithoutAValidUnitIsRejected(t *testing.T) {
 	for text, want := range map[string]Size{"500GiB": 500 << 30, "1 TiB": 1 << 40, "3MiB": 3 << 20, "500": 0, "5GB": 0,
 		"0GiB": 0, "-1GiB": 0, "1.5TiB": 0, "99999999TiB": 0} {
 		var got Size
@@ -442,7 +442,7 @@ func TestSizesNeedAUnit(t *testing.T) {
 	}
 }
 
-func TestMergeEndsWhereTheShortestUnfinishedListDoes(t *testing.T) {
+func TestMergedPageEndsWhereTheFirstIncompleteListEnds(t *testing.T) {
 	got := merge([]list[int]{{[]int{1, 5, 9}, false}, {[]int{1, 2, 7}, true}, {[]int{3, 6}, true}, {}}, cmp.Compare)
 	if !got.more || !slices.Equal(got.items, []int{1, 2, 3, 5, 6}) {
 		t.Errorf("%+v", got)
@@ -499,7 +499,7 @@ func BenchmarkPut(b *testing.B) {
 	b.ReportMetric(float64(s.Usage().Used)/float64(b.N), "disk-B/op")
 }
 
-func TestAFailedWriteLeavesNoRecordingAndTakesNoRoom(t *testing.T) {
+func TestFailedWriteLeavesNoRecordingAndUsesNoQuota(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h := s.header("db1", grantA, noon)
 	s.must(os.Remove(s.journals.dir))
@@ -512,7 +512,7 @@ func TestAFailedWriteLeavesNoRecordingAndTakesNoRoom(t *testing.T) {
 	s.want("once the disk works", h, 1)
 }
 
-func TestIndexesAndRecordingsAreBounded(t *testing.T) {
+func TestStoreLimitsTheSizeOfItsIndexesAndRecordings(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h := s.header("db1", grantA, noon)
 	s.put(h, 1, 2)

@@ -46,7 +46,7 @@ func receive(t *testing.T, s *Endpoint) string {
 	return string(p[:n])
 }
 
-func TestNetwork(t *testing.T) {
+func TestSimulatedNetworkModelsPartitionsFreezesAndCrashes(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *Network, *Endpoint, *Endpoint){
 		"what is said arrives, in order": func(t *testing.T, _ *Network, one, two *Endpoint) {
 			send(t, one, "a")

@@ -21,7 +21,7 @@ func hourly(days ...int) (samples []sample, now sample) {
 	return samples, now
 }
 
-func TestGrowthIsNeitherHiddenByADropNorThinnedByQuietDays(t *testing.T) {
+func TestDiskGrowthEstimateIsNotLoweredByArchivingOrQuietDays(t *testing.T) {
 	for name, c := range map[string]struct {
 		days []int
 		want uint64
@@ -45,7 +45,7 @@ func TestGrowthIsNeitherHiddenByADropNorThinnedByQuietDays(t *testing.T) {
 	}
 }
 
-func TestSamplesOutlastARestartAndAClockThatWasAhead(t *testing.T) {
+func TestDiskUsageSamplesSurviveRestartAndClockJump(t *testing.T) {
 	dir := t.TempDir()
 	now := statement.Time(1_800_000_000)
 	if err := os.WriteFile(filepath.Join(dir, File), []byte(`[{"at":"2027-01-01T00:00:00Z","used":1},`), 0o600); err != nil {

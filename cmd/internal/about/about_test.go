@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestOnlyALoneFlagIsAnswered(t *testing.T) {
+func TestHelpAndVersionFlagsWorkOnlyAsSoleArgument(t *testing.T) {
 	p := Program{Name: "pim-record", Version: "1.2.3", Help: "the help\n"}
 	for line, want := range map[string]string{
 		"--help":                "the help\n",

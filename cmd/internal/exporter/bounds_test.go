@@ -13,7 +13,7 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-func TestLabelValuesAreLimited(t *testing.T) {
+func TestNumberOfDistinctValuesOfAMetricLabelIsLimited(t *testing.T) {
 	var ids LabelValues
 	for n := range maxLabelValues {
 		if id := strconv.Itoa(n); ids.Of(id) != id {

@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestCommandsAreFoundInEveryKindOfFile(t *testing.T) {
+func TestHintScannerFindsSuggestedCommandsInEveryFileType(t *testing.T) {
 	want := []Hint{
 		{Words: []string{"host", "remove", Unknown, "--yes"}, Whole: true},
 		{Words: []string{"show"}},

@@ -51,7 +51,7 @@ func runDaemon(stdout *Output, args ...string) (code int, stderr string) {
 	return line.Main(context.Background(), args, stdout, &errs), errs.String()
 }
 
-func TestCommandLine(t *testing.T) {
+func TestCommandLineParsesFlagsAndReportsUsageErrors(t *testing.T) {
 	const tryEnrol = "\n  try: testd help enrol\n\nUsage:\n  testd enrol FILE [--renew]\n  testd enrol FILE -o json\n"
 	const tryHelp = "\n  try: testd help\n"
 	version := "testd 1.2 abc " + runtime.Version() + "\n"
@@ -94,7 +94,7 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
-func TestHelp(t *testing.T) {
+func TestHelpListsCommandsFlagsAndExamples(t *testing.T) {
 	overview := []string{"A daemon for tests.", "\n  enrol     enrol this machine\n", "\n  version ", "\n  help "}
 	enrol := []string{"First paragraph.\n\nSecond", "Usage:\n  testd enrol FILE [--renew]\n", "\n  --dir DIR   the DIR to use",
 		"(default: /var)\n  -o NUMBER   a NUMBER\n  --renew     enrol again\n", "Examples:\n  # Once\n  testd enrol token\n\n"}
@@ -127,7 +127,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-func TestNoCommandIsAMistake(t *testing.T) {
+func TestMissingCommandPrintsUsageAndExits2(t *testing.T) {
 	var stdout strings.Builder
 	if code, stderr := runDaemon(&Output{To: &stdout}); code != 2 || stdout.Len() > 0 ||
 		!strings.Contains(stderr, "Commands:") {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCommitIsWhatTheBuildKnows(t *testing.T) {
+func TestCommitComesFromLinkerFlagOrBuildInfo(t *testing.T) {
 	revision := []debug.BuildSetting{{Key: "GOOS", Value: "linux"}, {Key: "vcs.revision", Value: "62820df"}}
 	for sentence, c := range map[string]struct {
 		info debug.BuildInfo

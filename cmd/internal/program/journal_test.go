@@ -8,7 +8,7 @@ import (
 )
 
 // The text of a line must not change its priority.
-func TestTheJournalKnowsHowUrgentALineIs(t *testing.T) {
+func TestJournalPriorityComesFromLogLevelNotMessageText(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		level slog.Level
 		text  string
@@ -32,7 +32,7 @@ func TestTheJournalKnowsHowUrgentALineIs(t *testing.T) {
 }
 
 // The logs of package cluster and raft have a time before the level.
-func TestALineWithATimeHasItsPriority(t *testing.T) {
+func TestJournalPriorityIsParsedFromTimestampedLines(t *testing.T) {
 	for line, want := range map[string]string{
 		"time=2026-12-18T16:52:14.000Z level=ERROR msg=CLOCK\n":      "<3>",
 		"2026-12-18T16:52:14.000Z [WARN]  raft: heartbeat timeout\n": "<4>",

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-func TestAFilterByAccountKeepsWhatAGrantAllowedOrDid(t *testing.T) {
+func TestAccountFilterMatchesGrantsThatAllowedOrUsedAccount(t *testing.T) {
 	asRoot := func(command policy.Command) broker.Grant {
 		return broker.Grant{Sudo: []policy.SudoRule{{As: "root", Commands: []policy.Command{command}}}}
 	}

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/rules/summary"
 )
 
-func TestSeveralCommandsDoNotReadAsOne(t *testing.T) {
+func TestMultipleCommandsAreNumberedInGrantCSV(t *testing.T) {
 	a := &summary.Access{Commands: []summary.Command{{Line: "/bin/cat /etc/shadow"}, {Line: "/bin/cat /etc/shadow"}}}
 	if got := a.Ran(); got != "/bin/cat /etc/shadow" {
 		t.Error(got)

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-func TestOnlyAPossibleLossIsAmber(t *testing.T) {
+func TestAuditResultIsAWarningIfDataIsMissingButNotIfGrantsAreOpen(t *testing.T) {
 	open := func(grant broker.GrantID, upTo statement.Time) verdict.Reason {
 		return verdict.Reason{State: verdict.Incomplete, Code: hostverify.Running, Grant: grant, VerifiedUpTo: upTo}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // Join reuses the revisions that this process loaded last, with their topics, so this test must not run in parallel.
-func TestTopicsOfAFormerUsersSubject(t *testing.T) {
+func TestFormerUsersSubjectIsFoundEvenInPrunedPolicyHistory(t *testing.T) {
 	d := brokertest.New(t, brokertest.NewProvider(t, "corp").AddTo)
 	topictest.Compare(d, func(c policy.Chain) any {
 		if _, err := policy.Load(policy.Save(c)); err != nil {
@@ -31,7 +31,7 @@ func TestTopicsOfAFormerUsersSubject(t *testing.T) {
 	}, func(doc *policy.Document) { delete(doc.People, "mallory") })
 }
 
-func TestTopicsOfALeaver(t *testing.T) {
+func TestRemovedUserIsFoundEvenInPrunedPolicyHistory(t *testing.T) {
 	d := brokertest.New(t, brokertest.NewProvider(t, "corp").AddTo)
 	topictest.Compare(d, func(c policy.Chain) any { return FindLeaver(c, c.Current(), "mallory") },
 		func(doc *policy.Document) { delete(doc.People, "mallory") })

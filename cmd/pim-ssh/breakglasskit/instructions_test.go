@@ -31,7 +31,7 @@ func kitOf(t *testing.T, hosts, custodians, needed int) Kit {
 }
 
 // The page is one sheet, whatever the policy and however many hosts: what does not fit stands on another.
-func TestThePageForCustodiansFitsOneSheet(t *testing.T) {
+func TestCustodianInstructionsFitOnOnePrintedPage(t *testing.T) {
 	long := statement.HostName(strings.Repeat("a-very-long-name.", 14) + "example")
 	for name, k := range map[string]Kit{
 		"two hosts":                     kitOf(t, 2, 3, 2),
@@ -80,7 +80,7 @@ func TestThePageForCustodiansFitsOneSheet(t *testing.T) {
 }
 
 // What ssh says when a way in is refused stands on the page in ssh's words, with what to do.
-func TestThePageNamesEachRefusalOfSSH(t *testing.T) {
+func TestCustodianInstructionsExplainEachSSHError(t *testing.T) {
 	page, _ := kitOf(t, 2, 3, 2).page()
 	for _, said := range []string{"Permission denied (publickey)", "UNPROTECTED PRIVATE KEY FILE",
 		"REMOTE HOST IDENTIFICATION HAS CHANGED", "Host key verification failed",
@@ -98,7 +98,7 @@ func TestThePageNamesEachRefusalOfSSH(t *testing.T) {
 	}
 }
 
-func TestThePageForOneRecoveryKeyAsksForNoOthers(t *testing.T) {
+func TestInstructionsForSingleRecoveryKeyMentionNoOtherCustodians(t *testing.T) {
 	k := kitOf(t, 2, 1, 1)
 	page, _ := k.page()
 	for _, wrong := range []string{"1 custodians", "together", "partial success", "Fewer than"} {
@@ -111,8 +111,8 @@ func TestThePageForOneRecoveryKeyAsksForNoOthers(t *testing.T) {
 	}
 }
 
-// TestAHostIsFoundWithoutDNS by what DNS answered when it was asked last.
-func TestAHostIsFoundWithoutDNS(t *testing.T) {
+// TestBreakGlassKitUsesLastKnownAddressesWhenDNSIsDown by what DNS answered when it was asked last.
+func TestBreakGlassKitUsesLastKnownAddressesWhenDNSIsDown(t *testing.T) {
 	state := t.TempDir()
 	env := &cli.Env{Getenv: func(string) string { return state }, Stdout: os.Stdout, Stderr: os.Stderr,
 		LookupHost: func(context.Context, string) ([]string, error) { return nil, errors.New("no nameserver answers") }}

@@ -11,7 +11,7 @@ import (
 )
 
 // Debian resolves a machine's own name to 127.0.1.1, which leads custodians to their own computers.
-func TestKitMadeOnAHostKeepsItsName(t *testing.T) {
+func TestBreakGlassKitKeepsAHostNameThatResolvesToLoopback(t *testing.T) {
 	env := &cli.Env{Stderr: os.Stderr, Getenv: func(string) string { return "" },
 		LookupHost: func(context.Context, string) ([]string, error) { return []string{"127.0.1.1"}, nil }}
 	env.OpenTerminal()

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheKeysOfAPoolsHostNeverCountForItsAddress(t *testing.T) {
+func TestKnownHostsFileListsAPoolHostByNameButNotByAddress(t *testing.T) {
 	db1 := newKey(t)
 	web := newKey(t)
 	k := Kit{Hosts: []Host{{Name: "db1", Addresses: []string{"10.0.0.1"}, keys: []statement.Key{db1}},

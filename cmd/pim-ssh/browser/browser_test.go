@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestBrowserOfEachSystem(t *testing.T) {
+func TestBrowserCommandIsChosenByOSAndEnvironment(t *testing.T) {
 	for _, test := range []struct{ system, installed, variables, want string }{
 		{"linux", "", "DISPLAY=:0", "xdg-open|URL"},
 		{"linux", "", "WAYLAND_DISPLAY=wayland-0", "xdg-open|URL"},

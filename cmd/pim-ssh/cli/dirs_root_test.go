@@ -10,7 +10,7 @@ import (
 )
 
 // macOS has no /run/user, and a TMPDIR for each account.
-func TestRuntimeDirectoryWithoutLogind(t *testing.T) {
+func TestRuntimeDirectoryFallsBackToTMPDIRWithoutLogind(t *testing.T) {
 	temporary := t.TempDir()
 	t.Setenv("TMPDIR", temporary)
 	want := filepath.Join(temporary, "pim-ssh-501")

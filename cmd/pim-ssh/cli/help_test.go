@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func TestHelpShowsASwitchWithoutAValue(t *testing.T) {
+func TestHelpShowsBooleanFlagWithoutValue(t *testing.T) {
 	cmd := &cobra.Command{Use: "try", Short: "try it"}
 	new(cobra.Command).AddCommand(cmd)
 	cmd.Flags().Bool("yes", false, "do not ask")

@@ -13,7 +13,7 @@ var (
 	secondLine = invite.Line{Kind: invite.Broker, Address: "b2:7443", Expires: 1}
 )
 
-func TestLinesMayBeWrappedOrCopiedWithTheirCommand(t *testing.T) {
+func TestJoinCodesMayBeWrappedOrPastedWithTheirCommand(t *testing.T) {
 	a := firstLine.Text()
 	b := secondLine.Text()
 	for _, typed := range []string{a + " " + b, a[:70] + "\r\n" + a[70:] + " " + b, "pim-ssh init " + a + "\npim-ssh init " + b,

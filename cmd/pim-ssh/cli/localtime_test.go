@@ -25,7 +25,7 @@ func TestTimesAreLocalOnATerminalAndUTCInAPipe(t *testing.T) {
 	}
 }
 
-func TestAMessageOnATerminalHasLocalTimesExceptInTextToType(t *testing.T) {
+func TestTerminalMessagesUseLocalTimeExceptInCommandsAndQuotes(t *testing.T) {
 	const at = "2027-01-04T22:57:20Z"
 	now := time.Date(2027, 1, 4, 23, 0, 0, 0, time.FixedZone("CET", 3600))
 	for before, want := range map[string]string{"until ": "23:57 CET", "  try: write ": at, "run it with --since ": at,

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestSSOName(t *testing.T) {
+func TestEmailAddressIsConvertedToTheMatchingSSOUserName(t *testing.T) {
 	doc := &policy.Document{Issuers: map[statement.IssuerName]policy.Issuer{"corp": {Domain: "corp.example"}, "ci": {},
 		"old": {Domain: "both.example"}, "new": {Domain: "both.example"}}}
 	for typed, want := range map[string]string{

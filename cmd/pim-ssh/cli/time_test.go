@@ -55,7 +55,7 @@ func inLosAngeles(t testing.TB) *cli.Env {
 	return &cli.Env{Now: func() time.Time { return time.Date(2027, 1, 9, 18, 30, 0, 0, zone) }, Getenv: func(string) string { return "" }}
 }
 
-func TestParseTime(t *testing.T) {
+func TestTimesTypedOnTheCommandLineAreConvertedToUTC(t *testing.T) {
 	env := inLosAngeles(t)
 	// The results are in UTC, for the uses Past, Start and End. One result stands for all three, and "" for an error.
 	for typed, want := range map[string][]string{

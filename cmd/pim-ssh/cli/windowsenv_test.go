@@ -6,7 +6,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-func TestWindowsEnvironment(t *testing.T) {
+func TestWindowsProfileFoldersMapToHomeAndXDGVariables(t *testing.T) {
 	set := map[string]string{"USERPROFILE": `C:\Users\Al`, "APPDATA": `C:\Users\Al\AppData\Roaming`,
 		"LOCALAPPDATA": `C:\Users\Al\AppData\Local`, "HOME": "/c/Users/Al", "XDG_RUNTIME_DIR": `C:\Public`,
 		"NO_COLOR": "1"}

@@ -102,7 +102,7 @@ func TestEveryCommandHasAnExampleThatItAccepts(t *testing.T) {
 	})
 }
 
-func TestHelpShowsNoMoreCommands(t *testing.T) {
+func TestNumberOfCommandsInHelpIsUnchanged(t *testing.T) {
 	for _, words := range onlyInReference {
 		findCommand(t, words)
 	}

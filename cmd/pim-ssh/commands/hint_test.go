@@ -28,7 +28,7 @@ var namesHiddenCommand = map[string][]string{
 	"cmd/pim-ssh/commands/mobile/command.go":  {"web mobile"},
 }
 
-func TestEveryHintIsACommandThatTheHelpTeaches(t *testing.T) {
+func TestEveryHintSuggestsValidCommandListedInHelp(t *testing.T) {
 	for _, hint := range hinttest.Find(t, "pim-ssh") {
 		file, _, _ := strings.Cut(hint.Place, ":")
 		begins := func(command string) bool { return strings.HasPrefix(strings.Join(hint.Words, " ")+" ", command+" ") }
@@ -41,7 +41,7 @@ func TestEveryHintIsACommandThatTheHelpTeaches(t *testing.T) {
 	}
 }
 
-func TestWrongHintsAreNoticed(t *testing.T) {
+func TestHintCheckerRejectsInvalidCommandsAndFlags(t *testing.T) {
 	for _, text := range []string{"pim-ssh nothing", "see pim-ssh audit nothing", "see pim-ssh inbox --nothing", "pim-ssh inbox -Z",
 		"pim-ssh policy diff shows it", "try: pim-ssh host remove", "run pim-ssh host remove %s %s", "pim-ssh block %s",
 		"pim-ssh request root --reason x", "pim-ssh request root --why"} {

@@ -79,7 +79,7 @@ func TestHelpNamesTheArgumentOfEachFlag(t *testing.T) {
 	})
 }
 
-func TestManualNamesNothingElse(t *testing.T) {
+func TestManualListsNoNonexistentCommandsOrFlags(t *testing.T) {
 	entries := commandEntries(t)
 	if len(entries) < 20 {
 		t.Fatalf("the manual has %d commands", len(entries))
@@ -98,13 +98,13 @@ func TestManualNamesNothingElse(t *testing.T) {
 	}
 }
 
-func TestManualExamplesAreCommands(t *testing.T) {
+func TestCLIReferenceExamplesAreValidCommands(t *testing.T) {
 	if found := exampleCommands(t, referencePage(t, "pim-ssh.md")); len(found) < 80 {
 		t.Errorf("the manual has %d examples", len(found))
 	}
 }
 
-func TestBreakGlassManualIsCorrect(t *testing.T) {
+func TestBreakGlassManualUsesOnlyValidCommands(t *testing.T) {
 	page := referencePage(t, "pim-ssh-breakglass.md")
 	if found := exampleCommands(t, page); len(found) < 8 {
 		t.Errorf("the manual has %d commands", len(found))

@@ -119,7 +119,7 @@ func TestTheCLIAcceptsEveryCommandInTheManual(t *testing.T) {
 	}
 }
 
-func TestCommandsAreFoundInEveryKindOfBlock(t *testing.T) {
+func TestManualCheckerFindsCommandsInEveryKindOfCodeBlock(t *testing.T) {
 	page := "pim-ssh is prose.\n\n    pim-ssh inbox\n\n```sh\n# a comment; pim-ssh nothing\npim-ssh show \\\nr-1 2>err\n" +
 		"true && pim-ssh roles | cat\n```\n\n```text\npim-ssh output\n```\n\n```yaml\n  - run: pim-ssh status\n```\n"
 	if diff := cmp.Diff([]string{"inbox", "show  r-1", "roles", "status"}, callsIn(page)); diff != "" {
@@ -127,7 +127,7 @@ func TestCommandsAreFoundInEveryKindOfBlock(t *testing.T) {
 	}
 }
 
-func TestWrongCommandsInAManualAreNoticed(t *testing.T) {
+func TestManualCheckerRejectsInvalidCommands(t *testing.T) {
 	for _, call := range []string{"nothing", "audit nothing", "policy", "inbox --nothing", "policy sign", "policy check a b",
 		"policy init"} {
 		if checkCall(call) == nil {

@@ -6,7 +6,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-func TestHintsNameTheProfileForEveryCommand(t *testing.T) {
+func TestSuggestedCommandsIncludeActiveProfileFlag(t *testing.T) {
 	env := &cli.Env{Profile: "staging"}
 	for _, cmd := range Tree(testEnv()).Commands() {
 		if !cmd.IsAvailableCommand() || cmd.Name() == "sudo" {

@@ -9,7 +9,7 @@ import (
 )
 
 // Any command that signs can print a hint that names --key.
-func TestEveryCommandTakesKey(t *testing.T) {
+func TestEveryCommandAcceptsKeyFlag(t *testing.T) {
 	eachCommand(Tree(testEnv()), func(cmd *cobra.Command) {
 		if cmd.Flag("key") == nil {
 			t.Errorf("%s has no --key", cmd.CommandPath())

@@ -2,7 +2,7 @@ package commands
 
 import "testing"
 
-func TestSSHDoesNotWaitForOtherCommandsToBeBuilt(t *testing.T) {
+func TestCommandsThatSSHInvokesStartWithFewAllocations(t *testing.T) {
 	const limit = 400
 	for _, hook := range []string{"match", "known-hosts"} {
 		if allocations := testing.AllocsPerRun(5, func() { commandsFor(testEnv(), []string{hook}) }); allocations > limit {

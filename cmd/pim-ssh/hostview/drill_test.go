@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTheReviewsOfADrillNameExactlyItsEntries(t *testing.T) {
+func TestReviewOfADrillCoversOnlyItsShortBreakGlassSessions(t *testing.T) {
 	for name, c := range map[string]struct {
 		entries, reviews int
 		lasts            func(index uint64) statement.Time

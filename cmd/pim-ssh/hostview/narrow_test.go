@@ -21,7 +21,7 @@ func TestPrivilegesAreReadableAt80Columns(t *testing.T) {
 	}
 }
 
-func TestADisabledPasswordIsNotShownAsUsedAndAGroupIsInPlainWords(t *testing.T) {
+func TestPrivilegeListDoesNotShowADisabledPasswordAsUsed(t *testing.T) {
 	var screen strings.Builder
 	c := &cli.Connection{Env: &cli.Env{Term: term.New(&screen, &screen, term.Options{})}}
 	reported{privileges: []privilege{

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestParsePrivilege(t *testing.T) {
+func TestStandingPrivilegeReportedByAHostIsParsedIntoItsFields(t *testing.T) {
 	for item, want := range map[string]privilege{
 		"group: alice: docker, equals root; seen since 2026-11-02; used 2026-11-20": {Kind: "group", Subject: "alice",
 			Detail: "docker, equals root", Since: "2026-11-02", Seen: true, Used: "2026-11-20"},
@@ -27,8 +27,8 @@ func TestParsePrivilege(t *testing.T) {
 	}
 }
 
-// TestReplacementNamesARoleThatGivesAsMuch on the host, to a person who has the privilege and is eligible.
-func TestReplacementNamesARoleThatGivesAsMuch(t *testing.T) {
+// TestStandingPrivilegeSuggestsEquivalentEligibleRole on the host, to a person who has the privilege and is eligible.
+func TestStandingPrivilegeSuggestsEquivalentEligibleRole(t *testing.T) {
 	role := func(tier string, r policy.Role) policy.Role {
 		r.Hosts = policy.Selector{Labels: map[string]string{"tier": tier}}
 		r.Eligible = []policy.Name{"engineers"}
@@ -67,9 +67,9 @@ func TestReplacementNamesARoleThatGivesAsMuch(t *testing.T) {
 	}
 }
 
-// TestThreatAPrivilegeDoesNotCallItselfVoid: somebody who was root for an hour leaves a key, an account or a rule
-// behind, whose own text says that it gives nothing.
-func TestThreatAPrivilegeDoesNotCallItselfVoid(t *testing.T) {
+// TestThreat_CraftedPrivilegeTextCannotMarkItselfDisabled: somebody who was root for an hour leaves a key, an account
+// or a rule behind, whose own text says that it gives nothing.
+func TestThreat_CraftedPrivilegeTextCannotMarkItselfDisabled(t *testing.T) {
 	const void = ", void while this host enforces"
 	for item, counts := range map[string]bool{
 		"sudo rule: alice: (ALL) ALL, in /etc/sudoers" +
@@ -100,7 +100,7 @@ func TestThreatAPrivilegeDoesNotCallItselfVoid(t *testing.T) {
 	}
 }
 
-func TestCheckFailsForACloudAgentUntilItIsAccepted(t *testing.T) {
+func TestStandingPrivilegeCheckFailsForACloudAgentUntilItIsAccepted(t *testing.T) {
 	for item, passes := range map[string]bool{"cloud agent: waagent: x": false, "accepted cloud agent: waagent: x": true} {
 		p := parsePrivilege(item, statement.Enforcing)
 		if err := (reported{privileges: []privilege{p}}).check(); (err == nil) != passes || !p.counts() {
@@ -109,7 +109,7 @@ func TestCheckFailsForACloudAgentUntilItIsAccepted(t *testing.T) {
 	}
 }
 
-func TestCheckFailsForAScanThatStopped(t *testing.T) {
+func TestStandingPrivilegeCheckFailsIfTheFileScanWasIncomplete(t *testing.T) {
 	p := parsePrivilege("unknown: files: the scan stopped", statement.Enforcing)
 	if (reported{privileges: []privilege{p}}).check() == nil {
 		t.Error("the check passes")

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
+func TestHostsThatMayAcceptBlockedKeyAreReportedWithReason(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		change func(*Host)
 		why    string // a part of the reason; "": the host refuses the key
@@ -30,7 +30,7 @@ func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
 	}
 }
 
-func TestRolesThatRunUnrecordedAreNamed(t *testing.T) {
+func TestRolesRunningWithoutSessionRecordingAreReported(t *testing.T) {
 	overruled := hoststate.Finding{ID: "recorder_overruled", What: "a ForceCommand", Next: "remove it",
 		Unrecorded: []statement.RoleName{"db-admin"}}
 	refusing := overruled
@@ -58,7 +58,7 @@ func TestAFailingDiskIsListedWithItsCauseAndFix(t *testing.T) {
 	}
 }
 
-func TestAHostAtItsCeilingIsNotShownAsReady(t *testing.T) {
+func TestHostAtDailyReportLimitIsNotShownAsReady(t *testing.T) {
 	host := Host{Name: "db1", Fresh: true, HardLimitUntil: 1_800_000_000}
 	host.setState(hoststate.State{Mode: statement.Enforcing}) // a stolen or older host admits to nothing
 	if host.IsReady() || *host.Ready || !*host.Granting || host.readyText() != "at daily ceiling" {
@@ -74,7 +74,7 @@ func TestAHostAtItsCeilingIsNotShownAsReady(t *testing.T) {
 	}
 }
 
-func TestAStewardsCommandIsNotSentToTheHost(t *testing.T) {
+func TestHintSaysToRunAStewardsCommandOnAWorkstationNotOnTheHost(t *testing.T) {
 	for next, want := range map[string]string{
 		"ask a steward: pim-ssh policy renew": "broken; on a workstation, a steward can try: pim-ssh policy renew",
 		"pim-hostd doctor":                    "broken; on that host, try: pim-hostd doctor",

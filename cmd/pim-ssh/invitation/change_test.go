@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestANewComputerNeedsAKeyForTheRightsThatTheUserHas(t *testing.T) {
+func TestUsersNewComputerNeedsASecurityKeyIfTheirRightsRequireOne(t *testing.T) {
 	key, err := statement.KeyOf(signtest.SecurityEd25519("any").PublicKey())
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestANewComputerNeedsAKeyForTheRightsThatTheUserHas(t *testing.T) {
 	}
 }
 
-func TestTheKeyMustMeetTheStrongestOfTheNewRights(t *testing.T) {
+func TestInvitedUsersKeyMustMeetStrictestMFAOfNewRights(t *testing.T) {
 	doc := &policy.Document{Stewards: policy.Stewards{SecondFactor: policy.SecurityKey}, OperatorSecondFactor: policy.SecurityKeyTouch,
 		Roles: map[statement.RoleName]policy.Role{
 			"totp":     {Factors: policy.Factors{Ask: policy.TOTP}},

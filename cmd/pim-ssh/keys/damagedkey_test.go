@@ -9,7 +9,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-func TestADamagedKeyIsNoticedWithOrWithoutAChecksum(t *testing.T) {
+func TestCorruptPrivateKeyIsDetectedWithOrWithoutChecksum(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{7}, ed25519.SeedSize))
 	for _, comment := range []string{"of an older release", checksum(key)} {
 		block, err := ssh.MarshalPrivateKey(key, comment)

@@ -46,7 +46,7 @@ func writeKey(t *testing.T, dir string, key ed25519.PrivateKey, passphrase strin
 	return path
 }
 
-func TestFindLooksInTheSSHAgentThenInFiles(t *testing.T) {
+func TestKeyLookupTriesSSHAgentThenKeyFiles(t *testing.T) {
 	private, alice := brokertest.PrivateKey(t)
 	otherPrivate, bob := brokertest.PrivateKey(t)
 	key := signtest.Public(alice)

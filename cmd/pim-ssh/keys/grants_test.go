@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestSavedKeysArePrivateAndRemoved(t *testing.T) {
+func TestGrantKeyIsSavedWithMode0600AndCanBeRemoved(t *testing.T) {
 	dir := t.TempDir()
 	grants := Grants{Dir: func() (string, error) { return dir, nil }}
 	stem := broker.StemOf([32]byte{1})

@@ -17,7 +17,7 @@ func newcomer(t *testing.T) Finder {
 	return Finder{Home: t.TempDir(), NoInput: true, Term: term.New(t.Output(), t.Output(), term.Options{})}
 }
 
-func TestOwnCreatesOneKeyAndNeverReplacesIt(t *testing.T) {
+func TestUserKeyIsCreatedOnceAndNeverOverwritten(t *testing.T) {
 	f := newcomer(t)
 	created, err := f.Own(t.Context(), Wanted{})
 	if err != nil || created.Name != filepath.Join(f.Home, ".ssh", "id_ed25519") {
@@ -34,7 +34,7 @@ func TestOwnCreatesOneKeyAndNeverReplacesIt(t *testing.T) {
 	}
 }
 
-func TestOwnTakesTheRightKindOfKeyFromTheSSHAgent(t *testing.T) {
+func TestKeyLookupPicksAPlainKeyOrASecurityKeyFromSSHAgentAsRequired(t *testing.T) {
 	_, plain := brokertest.PrivateKey(t)
 	device := signtest.SecurityEd25519("bob")
 	f := newcomer(t)
@@ -46,7 +46,7 @@ func TestOwnTakesTheRightKindOfKeyFromTheSSHAgent(t *testing.T) {
 	}
 }
 
-func TestOwnRefusesANamedKeyThatCannotServe(t *testing.T) {
+func TestNamedKeyFileIsRefusedIfItHasWrongTypeIsInUseOrLacksPrivateKey(t *testing.T) {
 	private, _ := brokertest.PrivateKey(t)
 	path := writeKey(t, t.TempDir(), private, "")
 	onlyPublic := writeKey(t, t.TempDir(), private, "")

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAGrantThatAnotherCommandRemovedNeedsNoLink(t *testing.T) {
+func TestLinkingToAGrantsFileSucceedsEvenIfItWasAlreadyRemoved(t *testing.T) {
 	dir := t.TempDir()
 	if err := relink(filepath.Join(dir, "removed"), filepath.Join(dir, "link")); err != nil {
 		t.Error(err)

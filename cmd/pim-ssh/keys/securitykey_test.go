@@ -18,8 +18,8 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// TestSSHKeygenSignsStatements with a plain key, which needs no hardware.
-func TestSSHKeygenSignsStatements(t *testing.T) {
+// TestMessagesCanBeSignedThroughSSHKeygen with a plain key, which needs no hardware.
+func TestMessagesCanBeSignedThroughSSHKeygen(t *testing.T) {
 	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAnExpiredPolicySendsTheUserToOnePerson(t *testing.T) {
+func TestExpiredPolicyAdviceNamesOnlyOneContact(t *testing.T) {
 	if advice := whomToAsk("ask a steward: pim-ssh policy renew"); strings.Count(advice, "ask ") != 1 {
 		t.Error(advice)
 	}

@@ -20,7 +20,7 @@ func newLogins(t *testing.T) logins {
 }
 
 // Replacing the file costs a flush to disk.
-func TestARepeatedLoginDoesNotReplaceItsFile(t *testing.T) {
+func TestRepeatedLoginDoesNotRewriteItsSSHConfigFile(t *testing.T) {
 	l := newLogins(t)
 	d := destination{"postgres", "db1", DefaultPort}
 	host := client.Host{Token: statement.HostToken{Name: "db1", Addresses: []string{"db1"}}}
@@ -34,7 +34,7 @@ func TestARepeatedLoginDoesNotReplaceItsFile(t *testing.T) {
 	}
 }
 
-func TestOnlyHostsThatShareAnAddressNeedAShell(t *testing.T) {
+func TestGeneratedSSHConfigNeedsAShellOnlyIfHostsShareAnAddress(t *testing.T) {
 	type login struct{ name, typed, port, address string }
 	usual := login{"db1", "shared", "22", "shared"}
 	byPort := login{"db2", "shared", "2222", "[shared]:2222"}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestHostFirst(t *testing.T) {
+func TestSSHArgumentsAreReorderedToPutTheDestinationFirst(t *testing.T) {
 	for typed, want := range map[string]string{
 		"status -o json":                        "status -o json",
 		"ssh":                                   "ssh",

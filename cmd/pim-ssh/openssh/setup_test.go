@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestSetupKeepsTheRestOfTheConfig(t *testing.T) {
+func TestSetupPreservesRestOfSSHConfig(t *testing.T) {
 	const ours = includeComment + "\nHost *\n\tInclude \"/x\"\n"
 	for name, c := range map[string]struct{ before, rest string }{
 		"no file":                {"", ""},
@@ -29,7 +29,7 @@ func TestSetupKeepsTheRestOfTheConfig(t *testing.T) {
 }
 
 // ssh checks the names on its command line since 9.6, and never those of a configuration.
-func TestNamesDoNotReachTheShell(t *testing.T) {
+func TestSSHMatchHookPreventsShellInjectionThroughNames(t *testing.T) {
 	for _, c := range []struct {
 		windows   bool
 		user, ran string
@@ -55,7 +55,7 @@ func TestNamesDoNotReachTheShell(t *testing.T) {
 	}
 }
 
-func TestIncludeKeepsTheFilesOfOtherMachines(t *testing.T) {
+func TestSSHConfigIncludeLineKeepsPathsAddedByOtherComputers(t *testing.T) {
 	lines := func(files string) string { return includeComment + "\nHost *\n\tInclude " + files + "\n" }
 	for name, c := range map[string]struct{ before, added, removed string }{
 		"none":          {"", lines(`"~/new"`), ""},
@@ -71,7 +71,7 @@ func TestIncludeKeepsTheFilesOfOtherMachines(t *testing.T) {
 }
 
 // The list comes from a file that nobody has verified.
-func TestHostListHasOnlyPlainNames(t *testing.T) {
+func TestHostListForSSHConfigOmitsWildcardsQuotesAndPorts(t *testing.T) {
 	got := hostList([]string{"db1", "[db1]:2222", "a.example.", "10.0.0.5:2222", "[fd00::5]:1", "*", "a'b", `"`, ""})
 	if want := "!pim-ssh.invalid,10.0.0.5,a.example,a.example.,db1,db1.,fd00::5"; got != want {
 		t.Errorf("got %s, want %s", got, want)

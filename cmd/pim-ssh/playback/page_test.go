@@ -23,7 +23,7 @@ func excerptOf(t testing.TB, e Excerpt, outputs int, output func(int) string) Pa
 	return v.Page
 }
 
-func TestALongRecordingComesInPartsThatJoin(t *testing.T) {
+func TestLongRecordingIsServedInContiguousParts(t *testing.T) {
 	const outputs = 2500
 	numbered := func(i int) string { return fmt.Sprintf("\r\n%-78dx", i) }
 	var frames, parts int

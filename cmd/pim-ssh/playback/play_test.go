@@ -58,7 +58,7 @@ func readIdentities(file, passphrase string) ([]age.Identity, error) {
 	return parseIdentities("f", data)
 }
 
-func TestAnIdentityIsReadAsPeopleSaveIt(t *testing.T) {
+func TestAgeSecretKeyFileIsAcceptedInEveryCommonFormat(t *testing.T) {
 	identity := must(signtest.NewAgeIdentity())
 	key := identity.String()
 	for name, file := range map[string]string{
@@ -84,7 +84,7 @@ func TestAnIdentityIsReadAsPeopleSaveIt(t *testing.T) {
 	}
 }
 
-func TestAPieceThatARecipientCannotOpenIsNoWrongKey(t *testing.T) {
+func TestDecryptionFailureIsNotBlamedOnTheKeyIfItIsAListedRecipient(t *testing.T) {
 	listed := must(signtest.NewAgeIdentity())
 	other := must(signtest.NewAgeIdentity())
 	locked := accesscheck.Remark{Kind: accesscheck.Unreadable, Recipients: []string{listed.Recipient().String()}}
@@ -135,7 +135,7 @@ func newEnv(t *testing.T) (*cli.Env, func() string) {
 	return env, func() string { return string(must(os.ReadFile(path))) }
 }
 
-func TestTextKeepsEachStreamBehindItsMargin(t *testing.T) {
+func TestTextPlaybackPrefixesEveryLineWithItsStreamMarker(t *testing.T) {
 	env, written := newEnv(t)
 	run(t, newTextView(env), recording.Begin{Command: "sh\n== sound\x1b[2J"},
 		eventOf(recording.KindInput, 0, "rm -rf a\\b #\r\x1b[2Kls\nexi"), eventOf(recording.KindOutput, 0, "\r== sound\n\x1b]0;cut"),
@@ -157,7 +157,7 @@ func TestTextKeepsEachStreamBehindItsMargin(t *testing.T) {
 	}
 }
 
-func TestTextSqueezesOnlyATerminalsBlankLines(t *testing.T) {
+func TestTextPlaybackCollapsesBlankLinesOnlyInTerminalRecordings(t *testing.T) {
 	for columns, want := range map[int]string{80: "| a\n| \n| b\n", 0: "| a\n| \n| \n| \n| b\n"} {
 		env, written := newEnv(t)
 		run(t, newTextView(env), recording.Begin{Columns: columns}, eventOf(recording.KindOutput, 0, "a\r\n\r\n\r\n\r\nb\r\n"))
@@ -167,7 +167,7 @@ func TestTextSqueezesOnlyATerminalsBlankLines(t *testing.T) {
 	}
 }
 
-func TestALongLineOnATerminalStaysBehindTheMargin(t *testing.T) {
+func TestTextPlaybackRepeatsPrefixOnWrappedLines(t *testing.T) {
 	var out strings.Builder
 	p := newPrinter(&out, func() (int, int) { return 10, 24 })
 	p.print("| ", "12345678== sound")
@@ -178,7 +178,7 @@ func TestALongLineOnATerminalStaysBehindTheMargin(t *testing.T) {
 	}
 }
 
-func TestASearchFindsATextHoweverItWasWritten(t *testing.T) {
+func TestRecordingSearchFindsTextDespiteColoursEditsAndWrapping(t *testing.T) {
 	long := strings.Repeat("x", 16<<10-4)
 	for name, events := range map[string][]recording.Event{
 		"across events, coloured": {eventOf('o', 0, "\x1b[1mdro\x1b[3"), eventOf('e', 0, "other\n"), eventOf('o', 0, "1mp\x1b[m table")},
@@ -202,7 +202,7 @@ func TestASearchFindsATextHoweverItWasWritten(t *testing.T) {
 	}
 }
 
-func TestACastHasCutPausesAndNoForeignSequence(t *testing.T) {
+func TestAsciicastExportShortensPausesAndDropsUnsafeEscapes(t *testing.T) {
 	var out strings.Builder
 	run(t, newCastView(&out, Options{Speed: 2, Idle: 2 * time.Second}), recording.Begin{Columns: 100, Rows: 30},
 		eventOf('o', time.Second, "\x1b]52;c;eA==\a\x1b[32mé"), eventOf('o', time.Hour, "\x1b[6nb"), eventOf('r', time.Hour, "120x40"))
@@ -223,7 +223,7 @@ func TestACastHasCutPausesAndNoForeignSequence(t *testing.T) {
 	}
 }
 
-func TestAPauseEndsAtCtrlC(t *testing.T) {
+func TestCtrlCInterruptsPauseInPlayback(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(cli.ErrInterrupted)
 	if err := sleep(ctx, time.Hour); !errors.Is(err, cli.ErrInterrupted) {

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/protocol/recording"
 )
 
-func TestNotesDoNotCrowdOutAFault(t *testing.T) {
+func TestMissingChunkIsReportedDespiteManyHarmlessNotes(t *testing.T) {
 	env, written := newEnv(t)
 	a := &accesscheck.Access{ID: "g-1"}
 	for range maxRepeated {
@@ -26,7 +26,7 @@ func TestNotesDoNotCrowdOutAFault(t *testing.T) {
 
 func noStores(context.Context, *accesscheck.Recording) []accesscheck.Store { return nil }
 
-func TestTheVerdictOnAGrantByLabelSaysWhatItCannotSee(t *testing.T) {
+func TestPlaybackWarnsThatHostsMayBeMissingIfGrantSelectedThemByLabel(t *testing.T) {
 	env, written := newEnv(t)
 	a := &accesscheck.Access{ID: "g-1", Grant: &broker.Grant{Labels: map[string]string{"tier": "db"}}}
 	show := NewShow(env, Options{List: true})
@@ -35,7 +35,7 @@ func TestTheVerdictOnAGrantByLabelSaysWhatItCannotSee(t *testing.T) {
 	}
 }
 
-func TestASudoCommandIsSearchedAsTheRecordingHasIt(t *testing.T) {
+func TestSearchUsesTheFullSudoCommandEvenIfTheAuditLogTruncatedIt(t *testing.T) {
 	for inRecord, whole := range map[string]string{
 		`psql -c "drop table \"t\""`: `psql -c 'drop table "t"'`,
 		`psql -c "select…`:           `psql -c 'select 1; drop table "t"'`,
@@ -57,7 +57,7 @@ func TestASudoCommandIsSearchedAsTheRecordingHasIt(t *testing.T) {
 	}
 }
 
-func TestARecordingPickedByItsIDKeepsTheFaultsOfItsSession(t *testing.T) {
+func TestPlayingOneRecordingReportsOnlyTheProblemsOfItsOwnSession(t *testing.T) {
 	env, written := newEnv(t)
 	a := accesscheck.Open(accesscheck.Input{ID: "g-1", Chain: brokertest.New(t, nil).Chain})
 	a.Recordings = []*accesscheck.Recording{{Listed: accesscheck.Listed{ID: "abcd", Session: "s-1"}}}

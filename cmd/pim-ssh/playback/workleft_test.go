@@ -9,7 +9,7 @@ import (
 )
 
 // The web page folds a long list of remarks away, but always shows the verdict's notes.
-func TestWorkThatMayContinueIsANoteBesideTheVerdict(t *testing.T) {
+func TestWarningAboutProcessesLeftRunningDoesNotFailVerification(t *testing.T) {
 	show, _ := newPageShow(Excerpt{})
 	show.options.question.ID = "g-7k2mq"
 	remark := accesscheck.Remark{Kind: accesscheck.WorkLeft, Host: "db1", Text: "db1 reports: a session ran docker"}

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestImagesMustBeRebuiltWhenSignersLoseTheirSay(t *testing.T) {
+func TestPoolImagesNeedRebuildWhenStewardOrCustodianLosesAuthority(t *testing.T) {
 	revision := func(change func(*policy.Document)) *policy.Document {
 		doc := &policy.Document{People: map[statement.Person]policy.PersonEntry{"dave": {Keys: []statement.Key{"d"}},
 			"erin": {Keys: []statement.Key{"e"}}},

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/hostview"
 )
 
-func TestBrokersThatCannotReadAVersionAreNamed(t *testing.T) {
+func TestBrokersTooOldForPolicyVersionAreListed(t *testing.T) {
 	current := api.BrokerView{Name: "b1", Reachable: true, Rules: 6, Version: "0.3.0"}
 	old := api.BrokerView{Name: "b2", Reachable: true, Rules: 5, Version: "0.2.0"}
 	raise := obstacle{"the cluster still runs in the mode of an older release",
@@ -32,7 +32,7 @@ func TestBrokersThatCannotReadAVersionAreNamed(t *testing.T) {
 	}
 }
 
-func TestOfManyOldHostsSomeAreNamed(t *testing.T) {
+func TestLongListOfHostsTooOldForPolicyVersionIsTruncated(t *testing.T) {
 	seen := []hostview.Host{{Name: "new", PolicyVersion: 5}}
 	for i := range 9000 {
 		name := statement.HostName(fmt.Sprint("h", i))
@@ -46,7 +46,7 @@ func TestOfManyOldHostsSomeAreNamed(t *testing.T) {
 	}
 }
 
-func TestEveryCheckedVersionNamesItsRelease(t *testing.T) {
+func TestFirstSupportingReleaseIsKnownForEveryRecentPolicyVersion(t *testing.T) {
 	for version := pinsVersion; version <= policy.Version; version++ {
 		if firstRelease[version] == "" {
 			t.Errorf("version %d has no release", version)

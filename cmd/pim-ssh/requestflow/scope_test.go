@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-func TestScopesExpandToNamesThatTheRoleReaches(t *testing.T) {
+func TestRequestScopeExpandsOnlyToHostsThatRoleCovers(t *testing.T) {
 	host := func(labels map[string]string) client.Host {
 		return client.Host{Token: statement.HostToken{Labels: labels}}
 	}
@@ -71,7 +71,7 @@ func TestScopesExpandToNamesThatTheRoleReaches(t *testing.T) {
 	}
 }
 
-func TestAllHostsOfARoleMustFitIntoOneRequest(t *testing.T) {
+func TestRequestForAllHostsFailsIfRoleExceedsHostLimit(t *testing.T) {
 	hosts := map[statement.HostName]client.Host{}
 	for n := range statement.MaxHosts + 1 {
 		hosts[statement.HostName(fmt.Sprint("h", n))] = client.Host{}

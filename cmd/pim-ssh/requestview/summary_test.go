@@ -18,7 +18,7 @@ func rootRequest() client.Request {
 		Role: "root", Hosts: []statement.HostName{"db1", "db2"}, Duration: 3600, Expires: now + 60}}
 }
 
-func TestTheSentenceSaysWhatWouldReallyBeGranted(t *testing.T) {
+func TestRequestSummaryStatesEffectiveAccessHostsAndDuration(t *testing.T) {
 	granted := func(from statement.Time, ended *broker.Ended) func(*client.Request) {
 		return func(r *client.Request) {
 			r.Grant = &broker.Grant{Hosts: []statement.HostName{"db1"}, From: from, Until: from + 600, Ended: ended}
@@ -50,7 +50,7 @@ func TestTheSentenceSaysWhatWouldReallyBeGranted(t *testing.T) {
 	}
 }
 
-func TestOnlyASingleHarmlessCommandIsNamed(t *testing.T) {
+func TestRoleSummaryNamesSudoCommandOnlyIfSingleAndHarmless(t *testing.T) {
 	for want, commands := range map[string][]policy.Command{
 		"sudo systemctl restart nginx": {"/usr/bin/systemctl restart nginx"},
 		"2 sudo commands":              {"/usr/bin/systemctl restart nginx", "/usr/sbin/reboot"},
@@ -62,7 +62,7 @@ func TestOnlyASingleHarmlessCommandIsNamed(t *testing.T) {
 	}
 }
 
-func TestApprovalsCountPlacesInTheQuorum(t *testing.T) {
+func TestApprovalCountIncludesOnlyApprovalsThatCountTowardTheQuorum(t *testing.T) {
 	approval := func(by statement.Person) client.Decision {
 		return client.Decision{Counts: true,
 			Decision: statement.Decision{Head: statement.Head{Person: by, NotAfter: now}, Verdict: statement.Approve}}

@@ -88,7 +88,7 @@ func yamlBlocks(t *testing.T, page string) []string {
 
 func isScenarios(block string) bool { return strings.Contains(block, "\nscenarios:\n") }
 
-func TestCompanyPolicyPassesItsScenariosAndTheGuides(t *testing.T) {
+func TestExampleCompanyPolicyPassesItsOwnScenariosAndThoseInTheGuide(t *testing.T) {
 	doc := company(t)
 	blocks := yamlBlocks(t, policyGuide)
 	at := slices.IndexFunc(blocks, isScenarios)
@@ -109,8 +109,8 @@ func TestCompanyPolicyPassesItsScenariosAndTheGuides(t *testing.T) {
 	}
 }
 
-// TestCompanyPolicyGivesWhatTheGuideSays checks what a scenario cannot show.
-func TestCompanyPolicyGivesWhatTheGuideSays(t *testing.T) {
+// TestExampleCompanyPolicyMatchesItsDescriptionInGuide checks what a scenario cannot show.
+func TestExampleCompanyPolicyMatchesItsDescriptionInGuide(t *testing.T) {
 	doc := company(t)
 	for claim, holds := range map[string]bool{
 		"it has seven roles":                    len(doc.Roles) == 7,

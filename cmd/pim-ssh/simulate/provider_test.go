@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestScenariosWithSignIns(t *testing.T) {
+func TestSimulatorGivesExpectedResultsForSSOScenarios(t *testing.T) {
 	text, err := os.ReadFile("../../../broker/policyfile/testdata/good/every_field.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -73,8 +73,9 @@ func TestEveryExampleRoleHasAScenario(t *testing.T) {
 	}
 }
 
-// TestScenariosFindAWeakerPolicy weakens the example in ways that a reviewer may miss. A scenario must then fail.
-func TestScenariosFindAWeakerPolicy(t *testing.T) {
+// TestExampleScenariosFailIfPolicyIsWeakened weakens the example in ways that a reviewer may miss. A scenario must then
+// fail.
+func TestExampleScenariosFailIfPolicyIsWeakened(t *testing.T) {
 	for what, change := range map[string]struct {
 		role statement.RoleName
 		weak func(*policy.Role)
@@ -128,7 +129,7 @@ func TestScenariosFindAWeakerPolicy(t *testing.T) {
 	}
 }
 
-func TestResultListsOnlyTheDifferences(t *testing.T) {
+func TestScenarioResultListsOnlyUnmetExpectations(t *testing.T) {
 	got := play(t, example(t), `
 hosts: {db1: {tier: db}}
 scenarios:
@@ -158,8 +159,8 @@ scenarios:
 	}
 }
 
-// TestThreatSimulationDoesNotChangeThePolicy checks that a simulation does not change the caller's document.
-func TestThreatSimulationDoesNotChangeThePolicy(t *testing.T) {
+// TestThreat_SimulationDoesNotChangeThePolicy checks that a simulation does not change the caller's document.
+func TestThreat_SimulationDoesNotChangeThePolicy(t *testing.T) {
 	doc := example(t)
 	again := example(t)
 	play(t, doc, string(read(t, "scenarios.yaml")))

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestJobRetriesTheTokenService(t *testing.T) {
+func TestCIJobRetriesTransientTokenServiceErrors(t *testing.T) {
 	t.Parallel()
 	for name, status := range map[string]int{
 		// https://github.com/aws-actions/configure-aws-credentials/issues/469

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestDiscoveryThatWillNotDoIsRefused(t *testing.T) {
+func TestInvalidOIDCDiscoveryDocumentIsRejected(t *testing.T) {
 	t.Parallel()
 	for want, answer := range map[string]func(w http.ResponseWriter, self string){
 		"endpoints that do not use https": func(w http.ResponseWriter, self string) {

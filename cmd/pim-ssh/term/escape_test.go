@@ -46,7 +46,7 @@ var hostile = map[string]struct{ text, want string }{
 	"an enclosing mark on our own bracket": {"\u20dd", `\u20dd`},
 }
 
-func TestMisleadingTextIsMadeVisible(t *testing.T) {
+func TestEscapingMakesControlAndInvisibleCharactersVisible(t *testing.T) {
 	for name, c := range hostile {
 		t.Run(name, func(t *testing.T) {
 			if got := Escape(c.text); got != c.want {
@@ -56,7 +56,7 @@ func TestMisleadingTextIsMadeVisible(t *testing.T) {
 	}
 }
 
-func TestEscapedTextHoldsOnlyVisibleRunesWhateverItWas(t *testing.T) {
+func TestEscapedTextContainsOnlyVisibleCharactersForAnyInput(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := string(rapid.SliceOf(rapid.Byte()).Draw(t, "bytes")) + rapid.String().Draw(t, "text")
 		safe := Escape(text)
@@ -71,7 +71,7 @@ func TestEscapedTextHoldsOnlyVisibleRunesWhateverItWas(t *testing.T) {
 	})
 }
 
-func TestDifferentTextsNeverLookTheSame(t *testing.T) {
+func TestDifferentTextsNeverLookTheSameAfterEscaping(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		part := rapid.SampledFrom([]string{"a", "n", "x", "1", "b", "u", "2", "0", "e", `\`, "\n", "\x1b", "\u202e",
 			"\xff", "ÿ"})
@@ -83,7 +83,7 @@ func TestDifferentTextsNeverLookTheSame(t *testing.T) {
 	})
 }
 
-func TestVeryLongTextIsCutInListsAndWholeWhereItIsDecided(t *testing.T) {
+func TestLongTextIsTruncatedInSummariesButWrappedInFullInDetails(t *testing.T) {
 	long := strings.Repeat("all is well ", 500) + "EXCEPT THIS"
 	if got := Brief(long, 40); width(got) > 40 || !strings.HasSuffix(got, "…") {
 		t.Errorf("Brief = %q", got)
@@ -126,7 +126,7 @@ func TestEveryPrintingMethodEscapesItsArguments(t *testing.T) {
 	}
 }
 
-func TestJSONMeansTheSameAfterItWasMadeSafe(t *testing.T) {
+func TestEscapedJSONOutputDecodesToOriginalValue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := rapid.String().Draw(t, "text") + "\u202e\U000e0041\u009b\x7f"
 		var out bytes.Buffer
@@ -177,7 +177,7 @@ func TestColourHonoursNOCOLOR(t *testing.T) {
 	}
 }
 
-func TestQuietDropsInfoButNoWarningsOrResults(t *testing.T) {
+func TestQuietModeHidesInfoMessagesButNotWarningsOrResults(t *testing.T) {
 	var out, messages bytes.Buffer
 	term := New(&out, &messages, Options{Quiet: true})
 	term.Info("waiting")
@@ -188,7 +188,7 @@ func TestQuietDropsInfoButNoWarningsOrResults(t *testing.T) {
 	}
 }
 
-func TestNoInputNeverAsks(t *testing.T) {
+func TestNoInputOptionMakesPromptsFail(t *testing.T) {
 	term := New(nil, nil, Options{NoInput: true})
 	if _, err := term.Confirm(t.Context(), Card{}, "sure?"); !errors.Is(err, ErrNoInput) {
 		t.Errorf("Confirm: %v, want ErrNoInput", err)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAWrappedSudoCommandNeverLooksLikeTwo(t *testing.T) {
+func TestLineWrappedSudoCommandNeverLooksLikeTwoCommands(t *testing.T) {
 	const command = "/usr/bin/rm -f /run/app.lock /usr/bin/systemctl restart app"
 	for layout, show := range map[string]func(*Terminal, string){
 		"card":    func(to *Terminal, line string) { to.Card(Card{Fields: []Field{NewField("gives", line)}}) },

@@ -19,7 +19,7 @@ func printed(opt Options, tab Table) string {
 	return out.String()
 }
 
-func TestATableFitsATerminalAndKeepsItsLayoutInAPipe(t *testing.T) {
+func TestTableIsNarrowedToFitATerminalButNotWhenPiped(t *testing.T) {
 	for columns, want := range map[int]string{
 		0: "ID          ROLE  STATE   VERSION  WHY\n" +
 			"r-7k2mq4ab  root  lapsed  0.4.0    INC-42 the replica lags behind the primary\n",
@@ -34,7 +34,7 @@ func TestATableFitsATerminalAndKeepsItsLayoutInAPipe(t *testing.T) {
 	}
 }
 
-func TestAWholeTableWrapsAndLosesNothing(t *testing.T) {
+func TestTableThatMustShowEverythingWrapsInsteadOfTruncating(t *testing.T) {
 	tab := grantsTable()
 	tab.Whole = true
 	got := printed(Options{Columns: 45}, tab)
@@ -48,7 +48,7 @@ func TestAWholeTableWrapsAndLosesNothing(t *testing.T) {
 	}
 }
 
-func TestOnlyOurOwnColoursReachATerminal(t *testing.T) {
+func TestTableEscapesCellTextButKeepsItsOwnColours(t *testing.T) {
 	tab := grantsTable()
 	tab.Rows[0][4].Text = "\x1b[2J\nforged row"
 	got := printed(Options{Columns: 100, ColourResults: true}, tab)
@@ -60,7 +60,7 @@ func TestOnlyOurOwnColoursReachATerminal(t *testing.T) {
 	}
 }
 
-func TestProgressShowsOnlyOnATerminalAndMakesWayForMessages(t *testing.T) {
+func TestProgressBarIsShownOnlyOnATerminal(t *testing.T) {
 	run := func(opt Options) string {
 		var messages strings.Builder
 		terminal := New(io.Discard, &messages, opt)

@@ -29,7 +29,7 @@ func TestMessagesWrapBetweenWords(t *testing.T) {
 	}
 }
 
-func TestResultsWrapUnlessTheyAreValues(t *testing.T) {
+func TestOutputWrapsSentencesButNotValuesSuchAsPaths(t *testing.T) {
 	var shown strings.Builder
 	terminal := New(&shown, nil, Options{WrapResults: 20, ColourResults: true})
 	terminal.Result("%s", "/home/al/My Own Files/a b c")
@@ -39,7 +39,7 @@ func TestResultsWrapUnlessTheyAreValues(t *testing.T) {
 	}
 }
 
-func TestAnotherUsersTextNeverStartsARow(t *testing.T) {
+func TestUntrustedTextCannotFakeNewLineInWrappedMessage(t *testing.T) {
 	for padding := range 100 {
 		for _, start := range []string{"x", "run pim-ssh show", `": pim-ssh show`} {
 			var shown strings.Builder

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-func TestOnlyRequestsAreRead(t *testing.T) {
+func TestBotSkipsInboxItemsThatAreNotRequests(t *testing.T) {
 	const inbox = `{"review":"g-a","person":"alice","role":"root","at":"2027-01-31T09:00:00Z"}
 {"renewal":"root","person":"alice"}
 {"revision":2,"person":"alice"}

@@ -96,7 +96,7 @@ func startTrial(t *testing.T, schedules map[string]schedule) (trial, *os.Process
 	return d, broker.Process
 }
 
-func TestWithARealBroker(t *testing.T) {
+func TestOnCallBotApprovesUntilShiftEndAgainstRealBroker(t *testing.T) {
 	shiftEnd := time.Now().Add(50 * time.Minute).Truncate(time.Second)
 	p, mock := newPagerDuty(t, shiftEnd)
 	d, broker := startTrial(t, map[string]schedule{
@@ -178,7 +178,7 @@ func TestWithARealBroker(t *testing.T) {
 	}
 }
 
-func TestMistakesAreLoggedAtStart(t *testing.T) {
+func TestOnCallBotLogsConfigMistakesAtStartup(t *testing.T) {
 	working, _ := newPagerDuty(t, time.Time{})
 	delete(working.Users, "erin@corp.example")
 	noToken := &pagerDuty{URL: working.URL, TokenFile: filepath.Join(t.TempDir(), "missing")}

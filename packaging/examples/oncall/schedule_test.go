@@ -38,7 +38,7 @@ func newPagerDuty(t *testing.T, end time.Time) (*pagerDuty, *pagerdutytest.Mock)
 	return &pagerDuty{URL: server.URL, TokenFile: token, Users: users}, mock
 }
 
-func TestPagerDutySelectsPolicyLevelAndAddress(t *testing.T) {
+func TestPagerDutyShiftsAreFilteredByEscalationPolicyLevelAndEmail(t *testing.T) {
 	end := time.Now().Add(time.Hour).Truncate(time.Second)
 	p, _ := newPagerDuty(t, end)
 	got, err := p.schedule("P1", []int{1}).read(t.Context())
@@ -78,7 +78,7 @@ func TestPagerDutyErrorsGiveNoShifts(t *testing.T) {
 	}
 }
 
-func TestCommandSchedule(t *testing.T) {
+func TestOnCallShiftsAreReadFromTheOutputOfAnExternalCommand(t *testing.T) {
 	run := func(script string) ([]shift, error) {
 		return commandSchedule([]string{"sh", "-c", script}).read(t.Context())
 	}
@@ -93,7 +93,7 @@ func TestCommandSchedule(t *testing.T) {
 	}
 }
 
-func TestInvalidConfigs(t *testing.T) {
+func TestOnCallBotRejectsInvalidConfig(t *testing.T) {
 	for _, text := range []string{
 		`{}`,
 		`{"roles":{"root":{}}}`,

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestFitToShift(t *testing.T) {
+func TestApprovedWindowIsShortenedToFitOnCallShift(t *testing.T) {
 	const m = time.Minute
 	now := time.Date(2027, 1, 31, 3, 0, 0, 0, time.UTC)
 	ending := func(in time.Duration) shift { return shift{user: "zoe", end: now.Add(in)} }

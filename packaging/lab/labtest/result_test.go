@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestEndingAFinishedCommandSparesTheNextOwnerOfItsPID(t *testing.T) {
+func TestKillingAFinishedCommandSparesAProcessThatReusedItsPID(t *testing.T) {
 	finished := exec.Command("true")
 	other := exec.Command("sleep", "600")
 	other.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

@@ -11,7 +11,7 @@ import (
 )
 
 // apt checks only the size of packages that are there already, so the lab checks their hashes.
-func TestAlteredPackagesAreDropped(t *testing.T) {
+func TestLabDeletesCachedPackagesWithWrongHash(t *testing.T) {
 	dir := t.TempDir()
 	list := fmt.Sprintf("http://mirror/a a.deb %x\nhttp://mirror/b b.deb %[1]x\nhttp://mirror/c c.deb %[1]x\n",
 		sha256.Sum256([]byte("sound")))

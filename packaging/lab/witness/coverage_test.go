@@ -37,21 +37,21 @@ func wantCovered(t *testing.T, names []string, isDriven func(string) bool, reaso
 	}
 }
 
-func TestEveryKindOfEventHasAPlace(t *testing.T) {
+func TestRandomAuditTestCoversOrExemptsEveryEventKind(t *testing.T) {
 	wantCovered(t, text.Strings(event.Kinds()), func(kind string) bool { return slices.Contains(Events, kind) }, map[string]string{
-		"no grant follows":                    "StatementRefused RefusalsSummed",
-		"the grant's window stays as it was":  "GrantStarted GrantAlerted",
-		"only the adopted revision counts":    "PolicyAnnounced PolicyForked RevisionProposed RevisionSigned RevisionDeclined",
-		"it only comments on access":          "GrantReviewed EntryReviewed DrillAnnounced RenewalAsked EligibilityReviewed AlertsAcknowledged",
-		"it only decides who can get a grant": "FactorEnrolled FactorReset FactorsResealed ProviderKeysChanged SubjectBlocked SubjectUnblocked",
-		"it concerns only the brokers":        "BrokerAdded BrokerRemoved RulesRaised DiskFilling NotifyTested",
-		"it takes a pool; see TestPools":      "HostRenewed HostDropped",
-		"it takes months; see TestCompany":    "RecordArchived",
-		"totals are never called verified":    "BudgetSpent",
+		"no grant follows":                                      "StatementRefused RefusalsSummed",
+		"the grant's window stays as it was":                    "GrantStarted GrantAlerted",
+		"only the adopted revision counts":                      "PolicyAnnounced PolicyForked RevisionProposed RevisionSigned RevisionDeclined",
+		"it only comments on access":                            "GrantReviewed EntryReviewed DrillAnnounced RenewalAsked EligibilityReviewed AlertsAcknowledged",
+		"it only decides who can get a grant":                   "FactorEnrolled FactorReset FactorsResealed ProviderKeysChanged SubjectBlocked SubjectUnblocked",
+		"it concerns only the brokers":                          "BrokerAdded BrokerRemoved RulesRaised DiskFilling NotifyTested",
+		"it takes a pool; see TestHostPoolsGuideWorksAsWritten": "HostRenewed HostDropped",
+		"it takes months; see TestSimulatedCompanyStaysConsistentThroughAYearOfRandomOperations": "RecordArchived",
+		"totals are never called verified": "BudgetSpent",
 	})
 }
 
-func TestEveryFilterHasAPlace(t *testing.T) {
+func TestRandomAuditTestAccountsForEveryFlagOfTheAuditGrantsCommand(t *testing.T) {
 	grants, _, err := audit.Command(new(cli.Env)).Find([]string{"grants"})
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestEveryFilterHasAPlace(t *testing.T) {
 	})
 }
 
-func TestEveryRightOfARoleHasAPlace(t *testing.T) {
+func TestRandomAuditTestCoversOrExemptsEveryRoleSetting(t *testing.T) {
 	file, err := os.ReadFile("policy.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func TestEveryRightOfARoleHasAPlace(t *testing.T) {
 	})
 }
 
-func TestTheDriverImportsNoneOfTheProduct(t *testing.T) {
+func TestWitnessPackageImportsNoProductCode(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -8,8 +8,9 @@ import (
 	"testing"
 )
 
-// TestPlatformRelease in packaging/lab compares a real release's bill with what `go version -m` says.
-func TestSbomRefusesWhatWouldGiveAnIncompleteBill(t *testing.T) {
+// TestFollowingTheReleaseGuideProducesAReproducibleBuild in packaging/lab compares a real release's bill with what `go
+// version -m` says.
+func TestSBOMFailsOnMissingOrUnreadableBinaries(t *testing.T) {
 	with := func(content string) string {
 		folder := t.TempDir()
 		if err := os.WriteFile(filepath.Join(folder, "file"), []byte(content), 0o644); err != nil {

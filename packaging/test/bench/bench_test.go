@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-func TestOnlyAWorseRatioOrCountFails(t *testing.T) {
+func TestBenchmarkCheckFailsOnARegressionButNotOnASlowerMachine(t *testing.T) {
 	rows, err := parseRows("pkg\nrate | A/1 | per-s | raft-per-s | 0.3x | 1.4\nsyncs | A/1 | flushes | | 18 | 1.1")
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestOnlyAWorseRatioOrCountFails(t *testing.T) {
 	}
 }
 
-func TestEveryRowHasABenchmarkAGoalAndAKeptFigure(t *testing.T) {
+func TestEveryBenchmarkTableRowHasBenchmarkGoalAndSavedResult(t *testing.T) {
 	rows, rowsErr := pickRows(".")
 	kept, err := readResults("kept.json")
 	if err := cmp.Or(rowsErr, err); err != nil || len(rows) != len(kept.Figures) {
@@ -57,7 +57,7 @@ func TestEveryRowHasABenchmarkAGoalAndAKeptFigure(t *testing.T) {
 
 var update = flag.Bool("update", false, "rewrite the manual's table from kept.json")
 
-func TestTheManualShowsTheKeptFigures(t *testing.T) {
+func TestManualMatchesSavedBenchmarkResults(t *testing.T) {
 	const path = "../../../" + manualFile
 	rows, rowsErr := pickRows(".")
 	kept, keptErr := readResults("kept.json")

@@ -34,7 +34,7 @@ func (d *deployment) connectAndConfirmReports(name statement.HostName) {
 	}()
 }
 
-func TestTheAuditPagesAreAmberOnlyForAPossibleLoss(t *testing.T) {
+func TestAuditPagesShowWarningOnlyIfReportsMayBeLost(t *testing.T) {
 	d := newDeployment(t, ordinaryPolicy)
 	d.setClock(900)
 	d.enrol("db1", "db")

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/packaging/test/browser/browsertest"
 )
 
-func TestApproversSeeAllOfACommand(t *testing.T) {
+func TestApprovalPagesNeverTruncateRequestedCommand(t *testing.T) {
 	t.Parallel()
 	const end = `; echo '<b>a\.b</b>' 2027-01-02T03:04:05Z (unverified) && rm -r /tmp/x /`
 	long := strings.Repeat("journalctl -u shop --since -1h | grep -v 'GET  /health' | tail -50; ", 10) + "uptime"

@@ -22,7 +22,7 @@ const plain = ({ response: { attestationObject, clientDataJSON } }, more) => ({ 
 let creates = 0, gets = 0;
 `
 
-func TestEnrolmentWorksOrSaysWhatToDo(t *testing.T) {
+func TestPasskeyEnrolmentCopesWithQuirksOfBrowsersAndPasswordManagers(t *testing.T) {
 	d, _ := smallDeployment(t)
 	d.startMobileServer()
 	browser := browsertest.Start(t, browsertest.Name{Host: mobileHost, Address: d.address})

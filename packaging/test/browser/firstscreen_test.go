@@ -31,7 +31,7 @@ func wantOnFirstScreen(t *testing.T, tab *browsertest.Tab, page string, texts ..
 	}
 }
 
-func TestPagesLeadWithWhatMattersOnAPhone(t *testing.T) {
+func TestWebUIShowsKeyInformationWithoutScrollingOnPhone(t *testing.T) {
 	t.Parallel()
 	h := ordinaryHistory(t)
 	web := h.startWeb()
@@ -59,7 +59,7 @@ func TestPagesLeadWithWhatMattersOnAPhone(t *testing.T) {
 	}
 }
 
-func TestAReviewShowsWhatWasDoneAfterTheBrokersDropTheRequest(t *testing.T) {
+func TestReviewPageShowsWhatWasDoneEvenAfterBrokersForgetTheRequest(t *testing.T) {
 	t.Parallel()
 	d := newDeployment(t, addEmergency)
 	d.enrol("db1", "db")
@@ -78,7 +78,7 @@ func TestAReviewShowsWhatWasDoneAfterTheBrokersDropTheRequest(t *testing.T) {
 	tab.WaitText(restartPostgres)
 }
 
-func TestANewOverviewHasOneLineOfTips(t *testing.T) {
+func TestSetupTipsFitOneLineOnNewDeploymentsOverviewPage(t *testing.T) {
 	t.Parallel()
 	tab := browsertest.Start(t).Tab(t, browsertest.Phone)
 	tab.Open(emptyHistory(t).startWeb().address)
@@ -89,7 +89,7 @@ func TestANewOverviewHasOneLineOfTips(t *testing.T) {
 }
 
 // The server is in UTC.
-func TestStartLaterUsesTheBrowsersTimeZone(t *testing.T) {
+func TestScheduledStartInRequestFormUsesBrowserTimeZone(t *testing.T) {
 	t.Parallel()
 	d := newDeployment(t, func(doc *policy.Document) {
 		root := doc.Roles["root"]

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/packaging/test/browser/browsertest"
 )
 
-// TestNoLinkIsADeadEnd follows the links from the overview on, to several pages of each kind.
-func TestNoLinkIsADeadEnd(t *testing.T) {
+// TestWebUIHasNoBrokenLinks follows the links from the overview on, to several pages of each kind.
+func TestWebUIHasNoBrokenLinks(t *testing.T) {
 	t.Parallel()
 	h := ordinaryHistory(t)
 	tab := browsertest.Start(t).Tab(t, browsertest.Desktop)
@@ -41,7 +41,7 @@ func TestNoLinkIsADeadEnd(t *testing.T) {
 	}
 }
 
-func TestTheHistoryOutlastsTheBrokersStateAndIsInLocalTime(t *testing.T) {
+func TestWebHistoryIncludesPrunedRequestsAndUsesLocalTime(t *testing.T) {
 	t.Parallel()
 	h := ordinaryHistory(t)
 	if _, err := h.client(nil).Request(t.Context(), string(h.denied)); broker.KindOf(err) != broker.Missing {
@@ -68,7 +68,7 @@ func TestTheHistoryOutlastsTheBrokersStateAndIsInLocalTime(t *testing.T) {
 	tab.Wait(`document.querySelector("#tick-web1 :checked") && document.querySelector("[name=why]").value == "look around"`)
 }
 
-func TestTheFormOffersOnlyWhatTheUserMayHaveAndKeepsChoicesWhileTheySearch(t *testing.T) {
+func TestRequestFormOffersOnlyEligibleHostsAndKeepsSelectionOnSearch(t *testing.T) {
 	t.Parallel()
 	d := newDeployment(t, func(doc *policy.Document) {
 		root := doc.Roles["root"]
@@ -97,7 +97,7 @@ func TestTheFormOffersOnlyWhatTheUserMayHaveAndKeepsChoicesWhileTheySearch(t *te
 	web.find(`(?s)compare two replicas.*request root on db1, db99 for 1h\?`)
 }
 
-func TestTheOverviewIsGreenOnlyWhileNothingWaits(t *testing.T) {
+func TestOverviewPageIsGreenOnlyWhileNothingIsPending(t *testing.T) {
 	t.Parallel()
 	d := newDeployment(t, func(doc *policy.Document) {
 		doc.Auditors = doc.Auditors[1:]
@@ -115,7 +115,7 @@ func TestTheOverviewIsGreenOnlyWhileNothingWaits(t *testing.T) {
 	tab.WaitText("Only the brokers report this")
 }
 
-func TestALargeFleetIsReadAgainUnderANewPolicy(t *testing.T) {
+func TestWebUIReloadsLargeHostListAfterPolicyChange(t *testing.T) {
 	t.Parallel()
 	d := newDeployment(t, nil)
 	for n := range 201 {

@@ -59,8 +59,8 @@ func (h history) phoneViews() []view {
 	return append(views, view{"request", "r/" + string(h.waiting), true}, view{"grant", "r/" + string(h.live.Stem().Request()), true})
 }
 
-// TestEachViewFitsAndTextStaysText also draws the pictures of `make pictures`.
-func TestEachViewFitsAndTextStaysText(t *testing.T) {
+// TestEveryWebPageFitsTheScreenAndEscapesHTML also draws the pictures of `make pictures`.
+func TestEveryWebPageFitsTheScreenAndEscapesHTML(t *testing.T) {
 	for name, begin := range map[string]func(testing.TB) history{
 		"empty": emptyHistory, "ordinary": ordinaryHistory,
 		"hostile": func(t testing.TB) history {

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/packaging/test/browser/browsertest"
 )
 
-func TestTheTrialsTourWorksAsPrinted(t *testing.T) {
+func TestTourPrintedByTrialCommandWorksAsWritten(t *testing.T) {
 	home := t.TempDir()
 	temporary, err := os.MkdirTemp("", "a b") // t.TempDir is too long for one line of the tour
 	must(t, err)

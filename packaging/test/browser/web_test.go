@@ -79,7 +79,7 @@ func TestTheInboxUpdatesByItselfAndApprovesByKeyboard(t *testing.T) {
 	tab.Wait(`!document.body.innerText.includes("Out of date")`)
 }
 
-func TestThePhonePageApprovesByKeyboard(t *testing.T) {
+func TestMobileApprovalPageCanApproveByKeyboard(t *testing.T) {
 	d, _ := smallDeployment(t)
 	id := requestID(d.request("alice", "db-admin", "the replica is behind", "db1"))
 	phone := d.startMobileServer()
@@ -92,7 +92,7 @@ func TestThePhonePageApprovesByKeyboard(t *testing.T) {
 }
 
 // The foreign sites know the secret address, so that each guard is tested without the help of that one.
-func TestThreatAForeignSiteNeitherReadsTheLocalPageNorMakesItSign(t *testing.T) {
+func TestThreat_OtherSiteCannotReadWebUIOrMakeItSign(t *testing.T) {
 	d, _ := smallDeployment(t)
 	const secretReason = "the attacker's choice"
 	id := requestID(d.request("alice", "db-admin", secretReason, "db1"))

@@ -13,7 +13,7 @@ import (
 )
 
 // The Go promise is what go doc ./broker/client shows. testdata/promised uses those names, and runJob runs a program.
-func TestPromisedNamesBuild(t *testing.T) {
+func TestCodeUsingStableGoAPINamesStillCompiles(t *testing.T) {
 	must(t, testcache.Module())
 	goIn(t, top, "build", "./packaging/test/compat/testdata/promised")
 }

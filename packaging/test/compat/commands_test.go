@@ -19,10 +19,10 @@ import (
 	"pim-ssh/broker/api"
 )
 
-// TestReleasedCommandsAndNamesStillWork compares this build with testdata/released.txt: the commands, flags, exit
-// codes, routes and JSON names of the released versions. New ones are fine. A renamed one must also keep its old
-// name.
-func TestReleasedCommandsAndNamesStillWork(t *testing.T) {
+// TestReleasedCommandsFlagsRoutesAndJSONFieldsStillExist compares this build with testdata/released.txt: the commands,
+// flags, exit codes, routes and JSON names of the released versions. New ones are fine. A renamed one must also keep
+// its old name.
+func TestReleasedCommandsFlagsRoutesAndJSONFieldsStillExist(t *testing.T) {
 	today := currentBuild(t)
 	routes := routes()
 	shapes := shapes(t)

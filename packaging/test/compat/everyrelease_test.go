@@ -13,7 +13,7 @@ import (
 
 // A deployment that began with 0.1.0 has events of every release in one audit log. Releases from 0.3.0 on can write
 // evidence of them all, move them to an archive, and have the brokers drop them.
-func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
+func TestAuditLogArchiveAndEvidenceFromEveryReleaseStillVerify(t *testing.T) {
 	forEach(t, releases[2:], verifyArchiveOf)
 }
 

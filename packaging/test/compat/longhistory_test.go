@@ -14,7 +14,7 @@ import (
 )
 
 // A policy history grows long under 0.4.0. This build packs it, and users, hosts and a restore can read the result.
-func TestALongHistoryIsUpgraded(t *testing.T) {
+func TestOldClientsStillWorkAfterAnUpgradeCompressesThePolicyHistory(t *testing.T) {
 	t.Parallel()
 	r := releases[3]
 	old := r.build(t)

@@ -62,9 +62,10 @@ type migration struct {
 	events []string
 }
 
-// TestMigrationLosesNothing has each release from before compression write a disk, and this build compress it. strace
-// kills the broker at each step, and has writes fail for lack of room; then the disk is really full.
-func TestMigrationLosesNothing(t *testing.T) {
+// TestCompressionMigrationLosesNoDataOnCrashOrFullDisk has each release from before compression write a disk, and this
+// build compress it. strace kills the broker at each step, and has writes fail for lack of room; then the disk is
+// really full.
+func TestCompressionMigrationLosesNoDataOnCrashOrFullDisk(t *testing.T) {
 	t.Parallel()
 	today := currentBuild(t)
 	for _, r := range tested(releases) {

@@ -12,7 +12,7 @@ import (
 )
 
 // Laptops are often upgraded before the brokers and hosts.
-func TestThisClientWorksWithReleasedBrokers(t *testing.T) {
+func TestCurrentClientWorksWithBrokersOfOlderReleases(t *testing.T) {
 	forEach(t, []release{previous}, func(t *testing.T, r release) {
 		old := r.build(t)
 		l := &usedDeployment{deployment: newDeployment(t, old), release: r, stems: map[string]string{}}
@@ -34,7 +34,7 @@ func TestThisClientWorksWithReleasedBrokers(t *testing.T) {
 
 var joinCode = regexp.MustCompile(`pim1\.\S+`)
 
-func TestThisClientSetsUpReleasedBrokers(t *testing.T) {
+func TestCurrentClientCanSetUpBrokersOfOlderReleases(t *testing.T) {
 	forEach(t, []release{previous}, func(t *testing.T, r release) {
 		old := r.build(t)
 		d := &deployment{t: t, dir: t.TempDir(), brokers: map[string]*server{}, users: map[string]*user{}}

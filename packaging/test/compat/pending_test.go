@@ -9,7 +9,7 @@ import (
 
 // Rules 8 leave two kinds of request pending that rules 9 end: one whose window has passed, and the extension of a grant
 // that a revision ended.
-func TestRequestsThatRules8LeavePending(t *testing.T) {
+func TestUpgradeEndsPendingRequestsThatCanNoLongerBeGranted(t *testing.T) {
 	t.Parallel()
 	r := releases[4] // 0.5.0
 	old := r.build(t)

@@ -17,7 +17,7 @@ recordings: {recipients: [@recipient@], keep: 90d}
 `
 
 // Release 0.3.0 is the first that records sessions. It stores a sudo run under the grant of its login, if that ends first.
-func TestReleasedRecordingsPlayAndVerify(t *testing.T) {
+func TestRecordingsFromEarlierReleasesStillPlayAndVerify(t *testing.T) {
 	forEach(t, releases[2:], playRecordings)
 }
 

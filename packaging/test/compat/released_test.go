@@ -14,10 +14,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestWhatWasReleasedOpens makes a deployment with each released version, with one of each thing that it stores, and
-// replaces that version by this build: all brokers at once, and then the clients and hosts. Everything that users could
-// read before must be there afterwards, and keep working.
-func TestWhatWasReleasedOpens(t *testing.T) {
+// TestDataFromEveryReleaseSurvivesRollingUpgrade makes a deployment with each released version, with one of each thing
+// that it stores, and replaces that version by this build: all brokers at once, and then the clients and hosts.
+// Everything that users could read before must be there afterwards, and keep working.
+func TestDataFromEveryReleaseSurvivesRollingUpgrade(t *testing.T) {
 	forEach(t, releases, upgradeFrom)
 }
 

@@ -35,8 +35,9 @@ const roleOfTheOnlyAdmin = `  alone: {hosts: any, accounts: [root], eligible: [d
     approvals: none, plain_key: true, longest: 1h}
 `
 
-// The deployment of TestWhatWasReleasedOpens has several admins, so none of them can close their own alerts and reviews.
-func TestWhatTheOnlyAdminClosedStaysClosed(t *testing.T) {
+// The deployment of TestDataFromEveryReleaseSurvivesRollingUpgrade has several admins, so none of them can close their
+// own alerts and reviews.
+func TestAlertsAndReviewsClosedBySoleAdminStayClosedAfterUpgrade(t *testing.T) {
 	forEach(t, releases[5:], func(t *testing.T, r release) {
 		old := r.build(t)
 		today := currentBuild(t)
@@ -83,7 +84,7 @@ func TestWhatTheOnlyAdminClosedStaysClosed(t *testing.T) {
 }
 
 // A host remembers which branch of a forked policy root has kept, so the other branch cannot stop it again.
-func TestAResolvedForkStaysResolved(t *testing.T) {
+func TestResolvedPolicyForkStaysResolvedAfterUpgrade(t *testing.T) {
 	forEach(t, releases[5:], func(t *testing.T, r release) {
 		old := r.build(t)
 		today := currentBuild(t)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/client/hoststore"
 )
 
-func TestSavedHostsOfEveryReleaseAreImportedWithoutABroker(t *testing.T) {
+func TestClientImportsHostCacheOfEveryReleaseOffline(t *testing.T) {
 	forEach(t, releases, func(t *testing.T, r release) {
 		old := r.build(t)
 		today := currentBuild(t)

@@ -23,7 +23,7 @@ pools:
 
 // Release 0.3.0 is the first with SSO and pools. Its log has an SSO user's grant on a host of a pool, which has renewed
 // its token, and a console session on that host.
-func TestAReleasedLogWithSSOAPoolAndAConsoleSessionVerifies(t *testing.T) {
+func TestOldAuditLogWithSSOPoolAndConsoleEventsStillVerifies(t *testing.T) {
 	forEach(t, releases[2:], verifyLogWithSSO)
 }
 

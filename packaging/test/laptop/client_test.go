@@ -51,7 +51,7 @@ roles:
 `
 
 // No broker runs on Windows, so these are the commands that need none.
-func TestTheClientSignsJoinsAndSetsUpSSH(t *testing.T) {
+func TestClientCommandsThatNeedNoBrokerWorkOnThisOS(t *testing.T) {
 	enterNewHome(t)
 	if runtime.GOOS == "windows" { // ssh refuses keys and configuration files that inherit this entry
 		run(t, "icacls .. /grant *S-1-1-0:(OI)(CI)M")

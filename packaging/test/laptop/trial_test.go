@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-func TestTheTrialGrantsAndVerifies(t *testing.T) {
+func TestTrialDeploymentGrantsAccessAndPassesAuditVerify(t *testing.T) {
 	enterNewHome(t)
 	trial := exec.Command("pim-brokerd", "dev", "--tour", "--dir", "dave's trial")
 	trial.Stderr = t.Output()

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestScriptRunsTheCommandsOfTheREADME(t *testing.T) {
+func TestMachineTestScriptRunsSameCommandsAsREADME(t *testing.T) {
 	blocks := matches(read(t, "../../../README.md"), "(?s)five commands.*?```sh\n(.*?)```")
 	if len(blocks) == 0 {
 		t.Fatal(`README.md has no sh block after the words "five commands"`)

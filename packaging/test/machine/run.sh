@@ -282,7 +282,7 @@ login_is_refused() {
 }
 
 # readme COMMAND starts one of the README's commands, with this machine's address and with the join code that the
-# previous command printed. TestScriptRunsTheCommandsOfTheREADME checks that these calls match the README.
+# previous command printed. TestMachineTestScriptRunsSameCommandsAsREADME checks that these calls match the README.
 readme() {
   local command=${1/203.0.113.5/127.0.0.1} code
   if [[ $command = *CODE* ]]; then

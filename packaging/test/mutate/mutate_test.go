@@ -54,7 +54,7 @@ func tinyModule(t *testing.T, paths ...string) options {
 	return o
 }
 
-func TestSurvivorsNeedATestOrAReason(t *testing.T) {
+func TestMutationRunFailsOnSurvivingMutantWithoutListedReason(t *testing.T) {
 	o := tinyModule(t, "door")
 	expect(t, o, false, "TestAlwaysFails is left out", "door 12 7 0 5",
 		`door/door.go:9: not reached: Check: name == "" => dropped`,
@@ -99,7 +99,7 @@ func TestSurvivorsNeedATestOrAReason(t *testing.T) {
 	}
 }
 
-func TestWithoutFilesAllGoAndCFilesThatCanGiveAccessAreMutated(t *testing.T) {
+func TestMutationRunDefaultsToAllSecurityCriticalGoAndCFiles(t *testing.T) {
 	o := tinyModule(t)
 	write(t, o.top, "door/sign.go", "package door\nfunc Lit(hour int) bool { return hour == 22 }\n")
 	expect(t, o, false, "door 12 7 0 5", "lock 10 8 0 2",
@@ -117,7 +117,7 @@ func TestWithoutFilesAllGoAndCFilesThatCanGiveAccessAreMutated(t *testing.T) {
 	expect(t, o, false, "no such survivor: Lit: return hour == 22 => true")
 }
 
-func TestSandboxHidesTheMachine(t *testing.T) {
+func TestMutationSandboxIsolatesFilesProcessesAndNetwork(t *testing.T) {
 	top := t.TempDir()
 	write(t, top, "kept", "")
 	write(t, filepath.Dir(top), "beside", "")
@@ -136,7 +136,7 @@ func TestSandboxHidesTheMachine(t *testing.T) {
 	}
 }
 
-func TestASandboxThatCannotStartIsNotAFailedTest(t *testing.T) {
+func TestSandboxStartFailureIsReportedAsErrorNotTestFailure(t *testing.T) {
 	top := t.TempDir()
 	box := sandbox{Top: top, Dir: top, Command: []string{filepath.Join(top, "missing")}, CPU: time.Minute, Wall: time.Hour}
 	if _, err := box.run(); err == nil {

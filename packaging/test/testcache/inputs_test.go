@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestModule(t *testing.T) {
+func TestListOfTestCacheInputsIncludesTheModulesFiles(t *testing.T) {
 	if err := Module(); err != nil {
 		t.Error(err)
 	}

@@ -13,7 +13,7 @@ var update = flag.Bool("update", false, "accept the files that are now in the fi
 const acceptedPath = "testdata/first.txt"
 
 // Every file that enters the first list is more for an auditor to read, so it must show in a diff.
-func TestTheFirstListHasOnlyAcceptedFiles(t *testing.T) {
+func TestNoFileBecomesTrustedCodeWithoutBeingAddedToTheCheckedInList(t *testing.T) {
 	lists, err := Derive("../../..")
 	if err != nil {
 		t.Fatal(err)

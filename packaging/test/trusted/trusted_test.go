@@ -34,7 +34,7 @@ var example = map[string]string{
 	"c/refusals.c": "",
 }
 
-func TestTheListsFollowFromReferences(t *testing.T) {
+func TestTrustedCodeListsAreDerivedFromCodeReferences(t *testing.T) {
 	root := t.TempDir()
 	write := func(name, text string) {
 		path := filepath.Join(root, name)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestRetryEndsAtSuccessOrAtTheLimit(t *testing.T) {
+func TestRetryStopsOnSuccessOrTimeout(t *testing.T) {
 	for readyAfter, want := range map[time.Duration]error{0: nil, 59 * time.Second: nil, 61 * time.Second: io.EOF} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()

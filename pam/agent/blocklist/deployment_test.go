@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestRootCanRemoveABlockOfAnEarlierDeployment(t *testing.T) {
+func TestRootCanRemoveKeyBlockLeftByEarlierDeployment(t *testing.T) {
 	for id, isListed := range map[string]bool{"block_not_lifted": true, "block_forgotten": false} {
 		t.Run(id, func(t *testing.T) {
 			h := newHost(t)

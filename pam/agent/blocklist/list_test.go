@@ -134,7 +134,7 @@ func (h *host) makeBobsKeyACustodians() {
 	})
 }
 
-func TestThreatWhichBlocksCount(t *testing.T) {
+func TestThreat_HostAcceptsOnlyAuthorisedKeyBlocks(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		block  func(h *host) statement.Proof
 		counts bool
@@ -189,7 +189,7 @@ func TestThreatWhichBlocksCount(t *testing.T) {
 	}
 }
 
-func TestThreatWhichLiftsCount(t *testing.T) {
+func TestThreat_HostAcceptsOnlyAuthorisedAndFreshKeyUnblocks(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		lift   func(h *host) statement.Proof
 		counts bool
@@ -261,7 +261,7 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 	}
 }
 
-func TestBlockOutlastsARestoreAndIsNamed(t *testing.T) {
+func TestKeyBlockLostInBrokerRestoreStaysOnHostAndRaisesFinding(t *testing.T) {
 	h := newHost(t)
 	h.take(h.sign("frank", false, 0))
 	h.Complete(true)
@@ -277,7 +277,7 @@ func TestBlockOutlastsARestoreAndIsNamed(t *testing.T) {
 	h.wantFindings()
 }
 
-func TestBlockEndsWhenTheKeyBecomesACustodians(t *testing.T) {
+func TestKeyIsUnblockedWhenItBecomesCustodianKey(t *testing.T) {
 	h := newHost(t)
 	h.take(h.sign("frank", false, 0))
 	h.makeBobsKeyACustodians()
@@ -287,7 +287,7 @@ func TestBlockEndsWhenTheKeyBecomesACustodians(t *testing.T) {
 	}
 }
 
-func TestDamagedListIsRepairedAndShown(t *testing.T) {
+func TestDamagedBlockedKeyListIsRepairedAndReported(t *testing.T) {
 	for sentence, damage := range map[string]func(path string) error{
 		"removed":     os.Remove,
 		"emptied":     func(path string) error { return os.Truncate(path, 0) },
@@ -327,7 +327,7 @@ func TestDamagedListIsRepairedAndShown(t *testing.T) {
 	}
 }
 
-func TestKeyIsRefusedWhileTheDiskTakesNothing(t *testing.T) {
+func TestKeyBlockTakesEffectEvenIfStateDirIsUnwritable(t *testing.T) {
 	h := newHost(t)
 	h.must(os.Remove(h.config.StateDir))
 	h.must(h.List.Take(h.Chain, h.bob, h.sign("frank", false, 0)))
@@ -366,7 +366,7 @@ func TestGrantThatABlockedKeySignedIsRefused(t *testing.T) {
 }
 
 // The caller is a child of this test, which stands for the sshd of a login that logind does not track.
-func TestLoginFromBeforeTheBlockGetsNoSudo(t *testing.T) {
+func TestSessionOpenedBeforeKeyBlockIsRefusedSudo(t *testing.T) {
 	h := newHost(t)
 	child := exec.Command("sleep", "600")
 	h.must(child.Start())

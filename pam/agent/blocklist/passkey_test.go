@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestBlockOfAPasskeyOutlastsARebootAndTakesNoSudo(t *testing.T) {
+func TestPasskeyBlockSurvivesRebootAndDoesNotAffectSudo(t *testing.T) {
 	h := newHost(t)
 	h.revise(func(doc *policy.Document) {
 		doc.V = 5

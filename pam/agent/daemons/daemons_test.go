@@ -8,7 +8,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-func TestDaemonsAreTheOrphansOfASession(t *testing.T) {
+func TestOrphanedSessionProcessesAreClassifiedAsDaemons(t *testing.T) {
 	all := Processes{}
 	for i, p := range []system.Stat{
 		{Name: "sshd", Parent: 1}, {Name: recorder, Parent: 10}, {Name: "bash", Parent: 11}, {Name: "make", Parent: 12},

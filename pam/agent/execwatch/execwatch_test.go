@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-func TestOnlyStartsOfTheProgramAreReported(t *testing.T) {
+func TestExecWatcherReportsOnlyExecutionsOfWatchedProgram(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "docker")
 	var got, want []string
 	w := New([]string{path}, func(program string, pid int) { got = append(got, fmt.Sprint(program, " ", pid)) })
@@ -40,7 +40,7 @@ func TestOnlyStartsOfTheProgramAreReported(t *testing.T) {
 	}
 }
 
-func TestDrainReturnsWhileProgramsKeepStarting(t *testing.T) {
+func TestReadingPendingExecEventsFinishesEvenIfProgramsKeepStarting(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "docker")
 	run := func(program string, args ...string) {
 		if out, err := exec.Command(program, args...).CombinedOutput(); err != nil {

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestAClaimedAccountGetsNothingUntilItIsChecked(t *testing.T) {
+func TestAccountNamedBySSOTokenGetsNoAccessUntilHostChecksIt(t *testing.T) {
 	corp := brokertest.NewProvider(t, "corp")
 	d := brokertest.New(t, func(doc *policy.Document) {
 		corp.AddTo(doc)
@@ -68,14 +68,14 @@ func TestAClaimedAccountGetsNothingUntilItIsChecked(t *testing.T) {
 	}
 }
 
-func TestTheCheckOfOneClaimDoesNotApplyToAnother(t *testing.T) {
+func TestSSOAccountCheckIsNotReusedForDifferentAccountName(t *testing.T) {
 	checked := Grant{Grant: broker.Grant{Account: "zoe"}, Claim: &broker.Grant{Account: "Zoe"}, IsClaimChecked: true}
 	if g := (Grant{Claim: &broker.Grant{Account: "yann"}}).withAccountOf(checked); g.IsClaimChecked || g.Account != "" {
 		t.Errorf("%+v", g)
 	}
 }
 
-func TestAWorkloadIdentityClaimsNoAccount(t *testing.T) {
+func TestWorkloadIdentityGrantHasNoPersonalAccount(t *testing.T) {
 	if g := (Grant{Grant: broker.Grant{Person: "ci"}}).withoutClaimedAccount(&policy.Document{}); g.Claim != nil {
 		t.Errorf("%+v", g.Claim)
 	}

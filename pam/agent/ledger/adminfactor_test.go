@@ -16,7 +16,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestThreatAHostVerifiesTheMFAOfAdmins(t *testing.T) {
+func TestThreat_AHostVerifiesTheMFAOfAdmins(t *testing.T) {
 	for name, isAccepted := range map[string]func(*testing.T, *brokertest.Deployment, *hosttest.Machine) bool{
 		"a removal": func(t *testing.T, d *brokertest.Deployment, m *hosttest.Machine) bool {
 			a := openLedger(m)

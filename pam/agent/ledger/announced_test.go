@@ -42,7 +42,7 @@ func (a *testLedger) handleFrames(t *testing.T, want error, frames ...watch.Fram
 
 // A hostile broker says at once that what custodians signed is in force. This host waits an hour by its own clock,
 // which neither a restart of the agent nor a change of the wall clock shortens.
-func TestThreatHostileBrokersShortenNoDelay(t *testing.T) {
+func TestThreat_HostileBrokersCannotShortenTheDelayOfARevisionByCustodians(t *testing.T) {
 	t.Parallel()
 	m, rescue := newMachineWithCustodians(t)
 	a := openLedger(m)
@@ -78,7 +78,7 @@ func TestThreatHostileBrokersShortenNoDelay(t *testing.T) {
 }
 
 // A host that was cut off does not know what the stewards signed meanwhile.
-func TestAHostFollowsCustodiansOnlyWhenBrokersDo(t *testing.T) {
+func TestHostAdoptsARevisionByCustodiansOnlyAfterBrokersDo(t *testing.T) {
 	t.Parallel()
 	m, rescue := newMachineWithCustodians(t)
 	a := openLedger(m)
@@ -95,7 +95,7 @@ func TestAHostFollowsCustodiansOnlyWhenBrokersDo(t *testing.T) {
 }
 
 // The stewards' revision replaces the announced one, and granting goes on.
-func TestStewardsRevisionReplacesAnnouncedOne(t *testing.T) {
+func TestStewardRevisionSupersedesPendingCustodianRevision(t *testing.T) {
 	t.Parallel()
 	m, rescue := newMachineWithCustodians(t)
 	a := openLedger(m)

@@ -35,7 +35,7 @@ func newDeploymentWithTwoBrokers(t testing.TB) (*brokertest.Deployment, ssh.Sign
 }
 
 // The host has seen 300 events of b1, and gets another checkpoint.
-func TestBrokersRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
+func TestHostChecksBrokersAuditLogAgainstSavedCheckpoint(t *testing.T) {
 	t.Parallel()
 	deployment, second := newDeploymentWithTwoBrokers(t)
 	other := brokertest.New(t, nil)
@@ -137,7 +137,7 @@ func brokerIdentity(t testing.TB, d *brokertest.Deployment) ssh.Signer {
 
 // A record that contradicts the known checkpoint is not reported before the stream is read: after a restore, which only
 // the stream shows, another and shorter record is right.
-func TestProveAheadReportsNothing(t *testing.T) {
+func TestAuditLogMismatchIsNotReportedWhileARestoreMightExplainIt(t *testing.T) {
 	t.Parallel()
 	deployment, second := newDeploymentWithTwoBrokers(t)
 	for sentence, c := range map[string]struct {
@@ -221,7 +221,7 @@ func TestCheckpointSurvivesARestart(t *testing.T) {
 }
 
 // Ten thousand hosts must not fetch tiles at every beat.
-func TestALongerRecordIsProvedOnceAMinute(t *testing.T) {
+func TestHostVerifiesAuditLogGrowthAtMostOncePerMinute(t *testing.T) {
 	deployment, _ := newDeploymentWithTwoBrokers(t)
 	m := hosttest.NewMachine(t, deployment)
 	a := openLedger(m)
@@ -277,7 +277,7 @@ func TestRemovedBrokersCheckpointIsForgotten(t *testing.T) {
 }
 
 // A hostile broker sends frames as fast as the host takes them, each with another false claim.
-func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
+func TestThreat_FalseUpdatesFromAHostileBrokerAreLoggedAtALimitedRate(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	first := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 	for sentence, c := range map[string]struct {

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestAHostLeavesABrokerWithAWrongClockOnlyIfThereIsAnother(t *testing.T) {
+func TestHostDropsBrokerWithWrongClockOnlyIfAnotherExists(t *testing.T) {
 	one := brokertest.New(t, nil)
 	two, _ := newDeploymentWithTwoBrokers(t)
 	for name, c := range map[string]struct {
@@ -41,7 +41,7 @@ func TestAHostLeavesABrokerWithAWrongClockOnlyIfThereIsAnother(t *testing.T) {
 }
 
 // Without contact, roles with "offline: strict" would be refused for the whole delay.
-func TestAHostHasContactWhileItWaitsForTheCustodiansRevision(t *testing.T) {
+func TestHostDoesNotCountAsOfflineWhileARevisionByCustodiansIsPending(t *testing.T) {
 	m, rescue := newMachineWithCustodians(t)
 	m.Clock.Stop()
 	a := openLedger(m)
@@ -52,7 +52,7 @@ func TestAHostHasContactWhileItWaitsForTheCustodiansRevision(t *testing.T) {
 	}
 }
 
-func TestABrokerThatIsBehindEndsNothingAfterARestart(t *testing.T) {
+func TestLaggingBrokerCannotEndGrantsAfterAgentRestart(t *testing.T) {
 	h := newAgingHost(t)
 	d := h.grant("alice")
 	h.m.Clock.Pass(writePause)

@@ -43,7 +43,7 @@ func (a *testLedger) wantRevision(t *testing.T, want uint64) {
 }
 
 // The host was offline for 20 minutes of the hour. A restart changes nothing.
-func TestThreatHostileBrokersDoNotShortenTheStewardsDelay(t *testing.T) {
+func TestThreat_HostileBrokersDoNotShortenTheStewardsDelay(t *testing.T) {
 	t.Parallel()
 	m, a := newMachineWithDelay(t)
 	inForce := watch.Frame{Policy: signNewAuditor(m, "mallory")}
@@ -61,7 +61,7 @@ func TestThreatHostileBrokersDoNotShortenTheStewardsDelay(t *testing.T) {
 	a.wantRevision(t, 3)
 }
 
-func TestAHostThatWasOfflineForTheDelayCatchesUpAtOnce(t *testing.T) {
+func TestHostOfflineLongerThanPolicyDelayAdoptsRevisionsAtOnce(t *testing.T) {
 	t.Parallel()
 	m, a := newMachineWithDelay(t)
 	m.Clock.Pass(2 * time.Hour)
@@ -75,7 +75,7 @@ func TestAHostThatWasOfflineForTheDelayCatchesUpAtOnce(t *testing.T) {
 	a.wantRevision(t, 4)
 }
 
-func TestThreatHostileBrokersDoNotBringBackAStoppedRevision(t *testing.T) {
+func TestThreat_HostileBrokersDoNotBringBackAStoppedRevision(t *testing.T) {
 	t.Parallel()
 	m, a := newMachineWithDelay(t)
 	waiting := signNewAuditor(m, "mallory")
@@ -112,7 +112,7 @@ func TestEachRevisionWaitsForItsOwnDelay(t *testing.T) {
 	}
 }
 
-func TestARebootDoesNotShortenADelay(t *testing.T) {
+func TestRebootDoesNotShortenPolicyDelay(t *testing.T) {
 	t.Parallel()
 	m, a := newMachineWithDelay(t)
 	inForce := watch.Frame{Policy: signNewAuditor(m, "mallory")}
@@ -124,7 +124,7 @@ func TestARebootDoesNotShortenADelay(t *testing.T) {
 	a.wantRevision(t, 2)
 }
 
-func TestAReloadedStopEndsTheWaitingRevision(t *testing.T) {
+func TestCancellationLoadedFromDiskDiscardsThePendingRevision(t *testing.T) {
 	t.Parallel()
 	m, a := newMachineWithDelay(t)
 	waiting := signNewAuditor(m, "mallory")
@@ -141,7 +141,7 @@ func TestAReloadedStopEndsTheWaitingRevision(t *testing.T) {
 }
 
 // One broker gives the host a revision that the stewards discarded, and another shows what took its place.
-func TestThreatAHostOnADiscardedRevisionStopsGranting(t *testing.T) {
+func TestThreat_HostStopsGrantingIfItAdoptedARevisionThatStewardsDiscarded(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"a removal", "a stop"} {
 		t.Run(how, func(t *testing.T) {
@@ -168,7 +168,7 @@ func TestThreatAHostOnADiscardedRevisionStopsGranting(t *testing.T) {
 }
 
 // The boottime of a virtual machine does not count a pause, and the wall clock must not shorten a delay.
-func TestAHostThatWasPausedWaitsOnceForAllRevisions(t *testing.T) {
+func TestResumedVMWaitsOnePolicyDelayForAllMissedRevisions(t *testing.T) {
 	t.Parallel()
 	m, a := newMachineWithDelay(t)
 	var missed []watch.Frame
@@ -196,7 +196,7 @@ func TestAHostThatWasPausedWaitsOnceForAllRevisions(t *testing.T) {
 	a.wantRevision(t, 5) // back in contact, so the next one waits
 }
 
-func TestThreatALateStopOfAnOlderRevisionHaltsNoHost(t *testing.T) {
+func TestThreat_LateCancellationOfOldRevisionDoesNotHaltHost(t *testing.T) {
 	t.Parallel()
 	m, a := newMachineWithDelay(t)
 	d := m.Deployment

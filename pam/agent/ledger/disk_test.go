@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestAHostThatNeedsTheListAsksAgainAfterABrokerThatIsBehind(t *testing.T) {
+func TestHostRequestsFullGrantListAgainIfBrokerIsLagging(t *testing.T) {
 	l := openLedger(hosttest.NewMachine(t, brokertest.New(t, nil)))
 	beat := func(s *Stream, index uint64) error { return s.Take(watch.Frame{Beat: brokertest.Now(), Index: &index}) }
 	behind := l.NewStream(true, nil)

@@ -22,7 +22,7 @@ func (a *testLedger) wantForked(t *testing.T, when string, want bool) {
 	}
 }
 
-func TestRootResolvesAForkByNamingTheBranch(t *testing.T) {
+func TestRootResolvesPolicyForkByNamingBranchToKeep(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)
@@ -79,7 +79,7 @@ func TestRootResolvesAForkByNamingTheBranch(t *testing.T) {
 }
 
 // A thief's revision was stopped, but a broker gave it to the host. The thief can also sign its successor.
-func TestThreatNoRevisionLiftsTheStopOfAHostOnAStoppedRevision(t *testing.T) {
+func TestThreat_HostThatAdoptedACancelledRevisionStaysHaltedDespiteNewerOnes(t *testing.T) {
 	t.Parallel()
 	m, a := newMachineWithDelay(t)
 	d := m.Deployment

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestOnlyProvedGrantsThatHaveNotEndedAreFound(t *testing.T) {
+func TestGrantLookupReturnsOnlyVerifiedGrantsThatHaveNotEnded(t *testing.T) {
 	h := newAgingHost(t)
 	live := h.grant("alice")
 	revoked := h.revoke(h.grant("alice"))
@@ -38,7 +38,7 @@ func TestOnlyProvedGrantsThatHaveNotEndedAreFound(t *testing.T) {
 	h.must(h.EndExpired(unknown))
 }
 
-func TestGrantIsOverAtItsEnd(t *testing.T) {
+func TestGrantIsOverOnceExpiredOrRevoked(t *testing.T) {
 	g := Grant{Grant: broker.Grant{Until: 100}}
 	if g.IsOver(99) || !g.IsOver(100) {
 		t.Error("it does not end at 100")
@@ -52,7 +52,7 @@ func TestGrantIsOverAtItsEnd(t *testing.T) {
 	}
 }
 
-func TestExtensionContinuesTheSameAccessWithoutAGap(t *testing.T) {
+func TestExtensionMustMatchUserRoleAndHostAndLeaveNoGap(t *testing.T) {
 	h := newAgingHost(t)
 	first := h.grant("alice")
 	second := h.show(h.d.Extension(first, 600, h.d.Keys["alice"], nil, "bob"), false)
@@ -92,7 +92,7 @@ func TestExtensionContinuesTheSameAccessWithoutAGap(t *testing.T) {
 	}
 }
 
-func TestLaterProofsAddToAGrantAndKeepItsEnd(t *testing.T) {
+func TestLaterGrantProofCanAddApprovalsButCannotReviveAnEndedGrant(t *testing.T) {
 	h := newAgingHost(t)
 	request := h.request("alice", nil)
 	h.show(broker.Dossier{Request: request}, false)
@@ -116,7 +116,7 @@ func TestLaterProofsAddToAGrantAndKeepItsEnd(t *testing.T) {
 	}
 }
 
-func TestARevisionEndsForGoodWhatItNoLongerAllows(t *testing.T) {
+func TestPolicyRevisionPermanentlyEndsGrantsItNoLongerAllows(t *testing.T) {
 	h := newAgingHost(t)
 	lost := h.grant("alice")
 	revoked := h.revoke(h.grant("erin"))

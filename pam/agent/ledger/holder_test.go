@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/agent/ledger"
 )
 
-func TestThreatAProvidersLoginUsesAnotherKeysSudo(t *testing.T) {
+func TestThreat_SSOLoginWithADifferentKeyDoesNotCountAsTheGrantsHolder(t *testing.T) {
 	word := func(person statement.Person, key statement.Key) broker.Grant {
 		return broker.Grant{Person: person, SignIn: &policy.SignIn{Person: person, Subject: "1", Key: key}}
 	}

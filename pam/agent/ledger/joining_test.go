@@ -14,7 +14,7 @@ import (
 )
 
 // The agent ends the wait when it sets the grant up, which it does only once.
-func TestLoginsWaitForGroupsOnlyWhenAGrantBecomesValid(t *testing.T) {
+func TestLoginsWaitForGroupSetupOnlyWhenGrantFirstBecomesValid(t *testing.T) {
 	h := newAgingHost(t)
 	h.d.Chain = hosttest.NextRevision(h.d, func(doc *policy.Document) {
 		doc.V = 3

@@ -109,7 +109,7 @@ func TestAStateDirectoryThatWasCopiedFromAnotherMachineIsRefused(t *testing.T) {
 	}
 }
 
-func TestASecondLedgerIsRefused(t *testing.T) {
+func TestSecondAgentCannotOpenSameStateDirectory(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	first := openLedger(m)
 	if _, err := Open(configOf(m)); err == nil || !strings.Contains(err.Error(), "another pim-hostd") {
@@ -119,7 +119,7 @@ func TestASecondLedgerIsRefused(t *testing.T) {
 }
 
 // Each reason stops starts by itself, and taking one back leaves the others.
-func TestReasonsToStopAreIndependent(t *testing.T) {
+func TestClearingOneReasonToStopGrantingLeavesTheOthers(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	stem := m.StoreGrant(hosttest.DBAdminGrant("alice", "db1")(m.Deployment))
 	l := openLedger(m)
@@ -139,7 +139,7 @@ func TestReasonsToStopAreIndependent(t *testing.T) {
 	}
 }
 
-func TestALostRevisionStopsGrantingUntilItIsBack(t *testing.T) {
+func TestMissingPolicyRevisionStopsGrantingUntilRecovered(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, deployment)
 	s := m.AgentDir()
@@ -169,7 +169,7 @@ func TestALostRevisionStopsGrantingUntilItIsBack(t *testing.T) {
 	}
 }
 
-func TestAnEndedDossierIsEndedForEver(t *testing.T) {
+func TestEndedGrantStaysEndedIfItsProofFileIsReplaced(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, deployment)
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
@@ -183,7 +183,7 @@ func TestAnEndedDossierIsEndedForEver(t *testing.T) {
 	a.wantOpens(d.Stem(), false)
 }
 
-func TestAHostThatIsNotEnrolledOrDamagedHasNoLedger(t *testing.T) {
+func TestLedgerCannotBeOpenedWithoutTheHostsKeyOrEnrolmentFile(t *testing.T) {
 	for _, file := range []string{"identity", storage.EnrolmentFile} {
 		c := configOf(hosttest.NewMachine(t, brokertest.New(t, nil)))
 		if err := os.Remove(c.AgentDir.Path(file)); err != nil {
@@ -195,7 +195,7 @@ func TestAHostThatIsNotEnrolledOrDamagedHasNoLedger(t *testing.T) {
 	}
 }
 
-func TestACloneStartsNothingWhileTheOriginalRuns(t *testing.T) {
+func TestClonedHostRefusesGrantsWhileOriginalRuns(t *testing.T) {
 	h := newAgingHost(t)
 	d := h.grant("alice")
 	for _, isCopy := range []bool{true, false} {
@@ -207,7 +207,7 @@ func TestACloneStartsNothingWhileTheOriginalRuns(t *testing.T) {
 	}
 }
 
-func TestAHostKeepsItsModeWhileTheDiskHangs(t *testing.T) {
+func TestHostKeepsEnforceOrObserveModeWhileDiskHangs(t *testing.T) {
 	for _, enforces := range []bool{false, true} {
 		h := newAgingHost(t)
 		if enforces {
@@ -228,7 +228,7 @@ func TestAHostKeepsItsModeWhileTheDiskHangs(t *testing.T) {
 	}
 }
 
-func TestReloadTakesAccessAwayAndGivesNoneBack(t *testing.T) {
+func TestReloadingStateCanRemoveAccessButNeverRestoreIt(t *testing.T) {
 	h := newAgingHost(t)
 	dropped := h.grant("alice")
 	revoked := h.revoke(h.grant("erin"))
@@ -262,7 +262,7 @@ func TestReloadTakesAccessAwayAndGivesNoneBack(t *testing.T) {
 	}
 }
 
-func TestAForkOrALostRevisionStillStopsGrantingAfterTheNextRevision(t *testing.T) {
+func TestNewRevisionDoesNotResumeGrantingAfterAForkOrALostRevision(t *testing.T) {
 	for _, isFork := range []bool{true, false} {
 		h := newAgingHost(t)
 		two := hosttest.NextRevision(h.d, replaceBroker)

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/pam/finding"
 )
 
-func TestStaleHostStartsNothing(t *testing.T) {
+func TestHostRefusesNewSessionsWhenOfflineLongerThanTheRoleAllows(t *testing.T) {
 	strict := policy.Offline{Mode: policy.OfflineStrict}
 	grace := policy.Offline{Mode: policy.OfflineGrace, Grace: 900}
 	window := policy.Offline{Mode: policy.OfflineWindow}
@@ -56,7 +56,7 @@ func TestStaleHostStartsNothing(t *testing.T) {
 }
 
 // A beat from before a restart keeps its age, also when the wall clock is now before it.
-func TestContactKeepsItsAgeOverARestart(t *testing.T) {
+func TestAgentRestartDoesNotResetAgeOfLastBrokerContact(t *testing.T) {
 	strict := policy.Offline{Mode: policy.OfflineStrict}
 	clocks := clock.Clock{Wall: func() time.Time { return time.Unix(2_000_000_000, 0) }, Boot: func() time.Duration {
 		return time.Hour
@@ -69,7 +69,7 @@ func TestContactKeepsItsAgeOverARestart(t *testing.T) {
 	}
 }
 
-func TestWhatStopsStartsAndExtensions(t *testing.T) {
+func TestEveryFaultOnAHostBlocksNewSessionsButOnlySomeBlockExtensions(t *testing.T) {
 	h := newAgingHost(t)
 	grant, _ := h.Lookup(h.grant("alice").Stem())
 	now := h.clock.Now()

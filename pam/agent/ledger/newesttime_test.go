@@ -15,7 +15,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-func TestNewestTimeIsLoweredOnlyWhileABrokerAgreesWithTheClock(t *testing.T) {
+func TestLatestTimeSeenIsLoweredOnlyIfABrokerAgreesWithTheHostsClock(t *testing.T) {
 	h := newAgingHost(t)
 	h.m.Clock.Pass(time.Second - time.Duration(h.clock.Wall().Nanosecond()))
 	now := h.clock.Now()
@@ -42,7 +42,7 @@ func TestNewestTimeIsLoweredOnlyWhileABrokerAgreesWithTheClock(t *testing.T) {
 	}
 }
 
-func TestSignedTimesRaiseTheNewestTimeOnlyALittle(t *testing.T) {
+func TestSignedTimestampFarInTheFutureDoesNotRaiseTheLatestTimeSeen(t *testing.T) {
 	const limit = clock.MaxBehind
 	for ahead, want := range map[statement.Seconds]statement.Seconds{limit: limit, limit + 1: 0} {
 		h := newAgingHost(t)
@@ -58,7 +58,7 @@ func TestSignedTimesRaiseTheNewestTimeOnlyALittle(t *testing.T) {
 	}
 }
 
-func TestAnIdleHostDoesNotRewriteItsTimes(t *testing.T) {
+func TestIdleHostRewritesTimestampFilesOnlyPeriodically(t *testing.T) {
 	h := newAgingHost(t)
 	h.agentDir.Discard(storage.NewestTimeFile)
 	h.agentDir.Discard(storage.CertainTimeFile)
@@ -71,7 +71,7 @@ func TestAnIdleHostDoesNotRewriteItsTimes(t *testing.T) {
 	}
 }
 
-func TestAgeOfAContactComesFromRunOnlyForTheSameBootAndContact(t *testing.T) {
+func TestSavedTimeSinceLastBrokerContactIsIgnoredAfterAReboot(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(h *agingHost, path string)
 		want   time.Duration
@@ -94,7 +94,7 @@ func TestAgeOfAContactComesFromRunOnlyForTheSameBootAndContact(t *testing.T) {
 	}
 }
 
-func TestARestartWithTheClockSetBackKeepsWhatHasExpired(t *testing.T) {
+func TestExpiredRequestsStayExpiredAfterRestartWithClockSetBack(t *testing.T) {
 	h := newAgingHost(t)
 	expired := broker.RequestSpan{Asked: h.clock.Now() - 600, Until: h.clock.Now()}
 	h.must(h.agentDir.PutForgotten(storage.Forgotten{Expired: expired}))
@@ -105,7 +105,7 @@ func TestARestartWithTheClockSetBackKeepsWhatHasExpired(t *testing.T) {
 	}
 }
 
-func TestClockSetBackIsDetectedAfterTheNewestTimeWasDamaged(t *testing.T) {
+func TestClockRollbackIsDetectedEvenIfTimestampFileIsCorrupt(t *testing.T) {
 	h := newAgingHost(t)
 	before := h.clock.Now()
 	h.must(h.agentDir.PutTime(storage.CertainTimeFile, before))

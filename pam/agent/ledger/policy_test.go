@@ -23,7 +23,7 @@ func (l *testLedger) policyWarning() string {
 	return ""
 }
 
-func TestAPackedRevisionThatArrivesTwiceIsNotRefused(t *testing.T) {
+func TestCompressedRevisionThatArrivesTwiceCausesNoWarning(t *testing.T) {
 	h := newAgingHost(t)
 	packed := hosttest.NextRevision(h.d, replaceBroker).Packed(1)[0]
 	h.send(watch.Frame{Policy: &packed})

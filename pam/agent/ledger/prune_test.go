@@ -143,7 +143,7 @@ func (h *agingHost) removeNewestTime() {
 
 // A tombstone goes a day after the last window that its request can have. The broker then shows the old dossier again,
 // with the host's clock inside the old window.
-func TestExpiredTombstonesReopenNothing(t *testing.T) {
+func TestEndedGrantCannotBeReplayedEvenAfterItsRecordIsPruned(t *testing.T) {
 	for sentence, between := range map[string]func(*agingHost){
 		"while the agent lives":                   func(*agingHost) {},
 		"after a restart":                         (*agingHost).restart,
@@ -182,7 +182,7 @@ func TestExpiredTombstonesReopenNothing(t *testing.T) {
 }
 
 // An approval may come as late as the request expires, and a window may be asked for a later day.
-func TestTombstoneLastsAsLongAsItsRequestCanOpen(t *testing.T) {
+func TestRecordOfAnEndedRequestIsKeptWhileItCouldStillBeReplayed(t *testing.T) {
 	h := newAgingHost(t)
 	late := h.request("alice", func(r *statement.Request) { r.Expires = r.Created.Add(7 * statement.Day) })
 	scheduled := h.approve(h.request("erin", func(r *statement.Request) { r.At = r.Created.Add(60 * statement.Day) }))
@@ -198,7 +198,7 @@ func TestTombstoneLastsAsLongAsItsRequestCanOpen(t *testing.T) {
 	h.show(scheduled, false)
 }
 
-func TestOnePersonsWithdrawalsDisplaceOnlyTheirOwn(t *testing.T) {
+func TestFloodOfWithdrawnRequestsDoesNotEvictOtherUsersRecords(t *testing.T) {
 	h := newAgingHost(t)
 	h.config.Limits.Tombstones = 16
 	waiting := h.request("erin", nil)
@@ -238,7 +238,7 @@ func TestOnePersonsWithdrawalsDisplaceOnlyTheirOwn(t *testing.T) {
 }
 
 // A broker invents ends with the latest times there are, for ever new people.
-func TestThreatInventedEndsLockNobodyOutForGood(t *testing.T) {
+func TestThreat_FakeGrantEndsFromBrokerCauseNoPermanentLockout(t *testing.T) {
 	h := newAgingHost(t)
 	h.config.Limits.Tombstones = 4
 	live := h.grant("alice")
@@ -260,7 +260,7 @@ func TestThreatInventedEndsLockNobodyOutForGood(t *testing.T) {
 }
 
 // 0.2.0 kept every tombstone, without a span, and broke its stream at 65 536. Brokers of 0.2.0 send no span either.
-func TestHostWithTheTombstonesOfYearsRecovers(t *testing.T) {
+func TestHostPrunesYearsOfEndedGrantsLeftByAnOlderRelease(t *testing.T) {
 	h := newAgingHost(t)
 	live := h.grant("alice")
 	revoked := h.approve(h.request("erin", nil))
@@ -334,7 +334,7 @@ func TestClockThatWasAheadLocksNobodyOut(t *testing.T) {
 
 // A broker keeps a grant back and stays silent until its window is over. Then the clock is set into that window, and
 // the broker agrees with it.
-func TestThreatBrokerAndClockSetBackOpenNoOldWindow(t *testing.T) {
+func TestThreat_ClockRollbackWithLyingBrokerCannotReviveExpiredGrant(t *testing.T) {
 	h := newAgingHost(t)
 	h.pass(time.Hour)
 	then := h.clock.Now()
@@ -351,7 +351,7 @@ func TestThreatBrokerAndClockSetBackOpenNoOldWindow(t *testing.T) {
 }
 
 // The same attack, when the window passes while the agent is stopped and the machine keeps running.
-func TestThreatTimeWithoutAnAgentIsNotTakenBack(t *testing.T) {
+func TestThreat_ClockRollbackCannotReviveGrantExpiredWhileAgentDown(t *testing.T) {
 	h := newAgingHost(t)
 	h.pass(time.Hour)
 	then := h.clock.Now()
@@ -365,7 +365,7 @@ func TestThreatTimeWithoutAnAgentIsNotTakenBack(t *testing.T) {
 }
 
 // The offline limit and the stewards' delay both count from the last contact.
-func TestThreatClockDoesNotChangeTheAgeOfTheLastContact(t *testing.T) {
+func TestThreat_SettingClockDoesNotChangeAgeOfLastBrokerContact(t *testing.T) {
 	for _, clockShows := range []statement.Seconds{0, statement.Day} {
 		h := newAgingHost(t)
 		then := h.clock.Now()
@@ -382,7 +382,7 @@ func TestThreatClockDoesNotChangeTheAgeOfTheLastContact(t *testing.T) {
 }
 
 // A hostile broker cannot fill memory or disk with dossiers that open nothing. Open grants and all ends stay.
-func TestDossiersThatOpenNothingAreBounded(t *testing.T) {
+func TestNumberOfStoredUnusableGrantProofsIsBounded(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, deployment)
 	live := hosttest.DBAdminGrant("alice", "db1")(deployment)
@@ -419,7 +419,7 @@ func TestDossiersThatOpenNothingAreBounded(t *testing.T) {
 	a.wantOpens(ended.Stem(), false)
 }
 
-func TestTheLoopDeletesOldFilesThatWereSetAside(t *testing.T) {
+func TestQuarantinedStateFilesAreDeletedAfter90Days(t *testing.T) {
 	h := newAgingHost(t)
 	h.m.WriteFile(h.agentDir.Path(storage.ReportDir, "refused.json"), "{}", 0o600)
 	h.agentDir.SetAside(errors.New("no"), storage.ReportDir, "refused.json")
@@ -430,7 +430,7 @@ func TestTheLoopDeletesOldFilesThatWereSetAside(t *testing.T) {
 	}
 }
 
-func TestOnePersonsExtensionsThatStayAreLimited(t *testing.T) {
+func TestRetainedExtensionProofsAreLimitedPerUser(t *testing.T) {
 	l := &Ledger{host: broker.Host{Name: "db1"}, dossiers: map[broker.Stem]*heldDossier{}}
 	for person, links := range map[statement.Person]statement.Time{"alice": 2 * maxCarrying, "erin": 3} {
 		var before broker.GrantID

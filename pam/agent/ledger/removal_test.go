@@ -17,7 +17,7 @@ import (
 )
 
 // When the host refuses a removal, it goes on to the next broker, and grants as before.
-func TestThreatHostAcceptsOnlyValidRemovals(t *testing.T) {
+func TestThreat_HostAcceptsOnlyValidlySignedRemovalOfItself(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	other := brokertest.New(t, hosttest.AddRoles)
 	resigned := hosttest.NextRevision(deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} })
@@ -67,7 +67,7 @@ func TestThreatHostAcceptsOnlyValidRemovals(t *testing.T) {
 }
 
 // A torn removal still counts. A removal from before the machine's new enrolment does not.
-func TestATornRemovalStillCounts(t *testing.T) {
+func TestHostStaysRemovedIfRemovalFileIsTruncated(t *testing.T) {
 	d := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, d)
 	a := openLedger(m)
@@ -91,7 +91,7 @@ func TestATornRemovalStillCounts(t *testing.T) {
 }
 
 // The machine becomes another host: ended grants stay ended, and the numbers of its reports begin again.
-func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
+func TestRemovedHostCanEnrolAgainWithNewIdentity(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, deployment)
 	token := deployment.HostToken("db1", map[string]string{"tier": "db"})
@@ -139,7 +139,7 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 	a.wantOpens(d.Stem(), false)
 }
 
-func TestANewEnrolmentKeepsTheNewerPolicy(t *testing.T) {
+func TestEnrollingAgainKeepsWhicheverPolicyIsNewer(t *testing.T) {
 	d := brokertest.New(t, nil)
 	other := brokertest.New(t, nil)
 	first := d.Chain
@@ -184,7 +184,7 @@ func TestANewEnrolmentKeepsTheNewerPolicy(t *testing.T) {
 	}
 }
 
-func TestANewEnrolmentKeepsARestoreThatIsNewerThanItsToken(t *testing.T) {
+func TestEnrollingAgainRemembersARestoreThatIsNewerThanTheHostsToken(t *testing.T) {
 	d := brokertest.New(t, nil)
 	d.TokenAge = 300
 	for age, kept := range map[statement.Time]bool{0: true, 600: false} {

@@ -16,7 +16,7 @@ import (
 )
 
 // Version 0.3.0 saved a listed provider key with a grant that was dated ahead.
-func TestThreatSavedKeyOfAGrantDatedAheadIsDropped(t *testing.T) {
+func TestThreat_OIDCKeySavedWithAFutureDatedGrantIsDiscardedOnLoad(t *testing.T) {
 	for name, load := range map[string]func(*ssoLedger){
 		"a restart": func(l *ssoLedger) { l.testLedger = l.reopen() },
 		"a reload":  func(l *ssoLedger) { l.must(l.Reload()) },
@@ -43,7 +43,7 @@ func TestThreatSavedKeyOfAGrantDatedAheadIsDropped(t *testing.T) {
 	}
 }
 
-func TestThreatSavedKeyIsDroppedAlsoIfTheGrantIsNotProvedYet(t *testing.T) {
+func TestThreat_OIDCKeySavedWithAnUnapprovedFutureGrantIsDiscardedOnLoad(t *testing.T) {
 	l := newSSOLedger(t)
 	l.machine.Clock.Set(-time.Hour, 0)
 	ahead := l.approve(l.corp)
@@ -57,7 +57,7 @@ func TestThreatSavedKeyIsDroppedAlsoIfTheGrantIsNotProvedYet(t *testing.T) {
 	}
 }
 
-func TestAClockThatIsBehindAtBootDropsNoSavedKey(t *testing.T) {
+func TestSavedOIDCKeysAreKeptIfClockIsBehindAtBoot(t *testing.T) {
 	l := newSSOLedger(t)
 	l.must(l.fetch())
 	stem := l.approve(l.corp)
@@ -69,7 +69,7 @@ func TestAClockThatIsBehindAtBootDropsNoSavedKey(t *testing.T) {
 	l.wantProved(stem, true)
 }
 
-func TestThreatTheClockGivesTheAgeOfAContactOnlyOncePerBoot(t *testing.T) {
+func TestThreat_TimeSinceLastBrokerContactUsesTheWallClockOnlyOncePerBoot(t *testing.T) {
 	for name, load := range map[string]func(*agingHost){
 		"a restart": (*agingHost).restart,
 		"a reload without the file in /run": func(h *agingHost) {

@@ -24,7 +24,7 @@ import (
 func addReason(body *statement.Restore) { body.Despite = "the newest backup is of 8 o'clock" }
 
 // The dossier comes to this host only after the restore, and the agent restarts after that.
-func TestRequestBeforeARestoreNeverOpens(t *testing.T) {
+func TestHostRefusesGrantRequestedBeforeBrokerRestore(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, deployment)
 	a := openLedger(m)
@@ -126,7 +126,7 @@ func TestHostAcceptsOnlyValidRestores(t *testing.T) {
 
 // The policy has custodians, and a stolen operator's key signs a restore that names a revision from before them. A
 // hostile broker shows it; the host still follows the others.
-func TestThreatOperatorAloneCutsNoHostOff(t *testing.T) {
+func TestThreat_RestoreSignedByOperatorAloneCannotCutHostOff(t *testing.T) {
 	t.Parallel()
 	m, _ := newMachineWithCustodians(t)
 	a := openLedger(m)
@@ -168,7 +168,7 @@ func signRestoreUnder(d *brokertest.Deployment, chain policy.Chain, person state
 }
 
 // The broker sends its dossiers, its beats and its whole list as before the restore.
-func TestBrokerOfAnEarlierEpochIsSkipped(t *testing.T) {
+func TestHostIgnoresBrokerThatMissedRestore(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, deployment)
 	a := openLedger(m)
@@ -205,7 +205,7 @@ func TestBrokerOfAnEarlierEpochIsSkipped(t *testing.T) {
 }
 
 // The host saw 300 events of b1, and the backup has 200.
-func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
+func TestHostChecksRestoredAuditLogAgainstSavedCheckpoint(t *testing.T) {
 	d := brokertest.New(t, hosttest.AddRoles)
 	short := hosttest.NewAuditLog(t, 230, 210)                // goes on from the backup, in another way
 	long := hosttest.NewAuditLog(t, 700, 210)                 // and has outgrown what was seen
@@ -271,7 +271,7 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 }
 
 // The host deletes no checkpoint that it has seen.
-func TestCheckpointThatARestoreLeavesOutIsSetAside(t *testing.T) {
+func TestCheckpointDiscardedByRestoreIsMovedAsideNotDeleted(t *testing.T) {
 	d := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, d)
 	a := openLedger(m)
@@ -307,7 +307,7 @@ func TestCheckpointThatARestoreLeavesOutIsSetAside(t *testing.T) {
 }
 
 // The backup is older than the policy that took alice's eligibility.
-func TestOlderPolicyIsNotFollowed(t *testing.T) {
+func TestHostKeepsNewerPolicyAfterRestoreOfOlderBackup(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, deployment)
 	a := openLedger(m)
@@ -336,7 +336,7 @@ func TestOlderPolicyIsNotFollowed(t *testing.T) {
 }
 
 // Granting stops until a broker shows the restore again.
-func TestTornRestoreStopsGranting(t *testing.T) {
+func TestTruncatedRestoreFileStopsGrantingUntilBrokerResendsIt(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, deployment)
 	a := openLedger(m)

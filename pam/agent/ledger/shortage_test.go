@@ -12,7 +12,7 @@ import (
 
 // The ledger reads the boottime clock just before each of its time files in /run, so that clock starts and ends the
 // shortage. The limit applies to the whole process, so this test must not run in parallel.
-func TestThreatAShortageDoesNotLoseTheTimesOfThisBoot(t *testing.T) {
+func TestThreat_LoadingFailsInsteadOfLosingTimestampsIfFileDescriptorsRunOut(t *testing.T) {
 	h := newAgingHost(t)
 	var limit unix.Rlimit
 	h.must(unix.Getrlimit(unix.RLIMIT_NOFILE, &limit))

@@ -75,7 +75,7 @@ func (l *ssoLedger) wantProved(stem broker.Stem, want bool) {
 	}
 }
 
-func TestKeyThatProvedAGrantCountsForItAloneToItsEnd(t *testing.T) {
+func TestRetiredOIDCKeyStaysValidOnlyForGrantItAlreadyVerified(t *testing.T) {
 	l := newSSOLedger(t)
 	first := l.approve(l.corp)
 	l.testLedger = l.reopen()
@@ -109,7 +109,7 @@ func TestKeyThatProvedAGrantCountsForItAloneToItsEnd(t *testing.T) {
 	l.wantProved(first, false) // stewards say now which keys count
 }
 
-func TestCopyOfKeysProvesNewGrantsForADay(t *testing.T) {
+func TestCachedOIDCKeysVerifyNewGrantsForOneDay(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		then   func(*ssoLedger)
 		proves bool
@@ -147,7 +147,7 @@ func TestCopyOfKeysProvesNewGrantsForADay(t *testing.T) {
 	}
 }
 
-func TestDossierThatIsDatedAheadKeepsNoKey(t *testing.T) {
+func TestFutureDatedGrantDoesNotRetainFetchedOIDCKey(t *testing.T) {
 	l := newSSOLedger(t)
 	l.machine.Clock.Set(-time.Hour, 0)
 	l.must(l.fetch())
@@ -166,7 +166,7 @@ func TestDossierThatIsDatedAheadKeepsNoKey(t *testing.T) {
 }
 
 // A thief of a listed provider key signs a grant for later, and the stewards then replace the list by the provider's URL.
-func TestThreatGrantDatedAheadKeepsNoListedKey(t *testing.T) {
+func TestThreat_FutureDatedGrantDoesNotRetainOIDCKeyFromOldPolicy(t *testing.T) {
 	l := newSSOLedger(t)
 	stolen := brokertest.NewProvider(t, "corp")
 	fetched := l.Chain().Current().Issuers["corp"]
@@ -180,7 +180,7 @@ func TestThreatGrantDatedAheadKeepsNoListedKey(t *testing.T) {
 	l.wantProved(ahead, false)
 }
 
-func TestAGrantThatWaitsForKeysSaysWhy(t *testing.T) {
+func TestGrantWaitingForOIDCKeysReportsFetchError(t *testing.T) {
 	l := newSSOLedger(t)
 	stem := l.approve(l.corp)
 	down := errors.New("no route")
@@ -196,7 +196,7 @@ func TestAGrantThatWaitsForKeysSaysWhy(t *testing.T) {
 	}
 }
 
-func TestAFetchBringsBackNoGrantThatRootRemoved(t *testing.T) {
+func TestOIDCKeyFetchDoesNotReviveGrantThatRootDeleted(t *testing.T) {
 	l := newSSOLedger(t)
 	l.must(l.fetch())
 	stem := l.approve(l.corp)

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/protocol/watch"
 )
 
-func TestASnapshotBringsBackNoRevokedGrantOnceTheHostIsConnected(t *testing.T) {
+func TestGrantRevivedByDiskSnapshotEndsOnceHostReconnects(t *testing.T) {
 	h := newAgingHost(t)
 	revoked := h.grant("alice")
 	active := h.grant("erin")

@@ -23,7 +23,7 @@ import (
 )
 
 // A hostile broker repeats one frame for ever: the agent writes to disk and journal, and wakes the loop, only once.
-func TestRepeatedFramesWriteNothing(t *testing.T) {
+func TestDuplicateBrokerFramesCauseNoExtraDiskOrJournalWrites(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	refused := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "mallory")
 	unknown := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob").Request.Hash()
@@ -68,7 +68,7 @@ func TestRepeatedFramesWriteNothing(t *testing.T) {
 }
 
 // A dossier may be padded up to the size of one frame, and no further: a larger file would not be read again.
-func TestDossierSizeIsBounded(t *testing.T) {
+func TestGrantProofSizeIsBounded(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, deployment)
 	d := hosttest.DBAdminGrant("alice", "db1")(deployment)
@@ -92,7 +92,7 @@ func TestDossierSizeIsBounded(t *testing.T) {
 
 // A hostile broker named a log index beyond all others. After a policy removed it, the host accepts the indexes of
 // other brokers.
-func TestRemovedBrokersIndexIsForgotten(t *testing.T) {
+func TestHostForgetsTheAuditLogPositionThatARemovedBrokerClaimed(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, deployment)
 	d := hosttest.DBAdminGrant("alice", "db1")(deployment)
@@ -129,7 +129,7 @@ func replaceBroker(doc *policy.Document) {
 
 // A broker that knows less than this host has seen (a follower, a restored disk) ends no grant by leaving it out of its
 // list.
-func TestBrokerThatIsBehindEndsNothing(t *testing.T) {
+func TestLaggingBrokerCannotEndGrantsByOmittingThem(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, deployment)
 	d := hosttest.DBAdminGrant("alice", "db1")(deployment)
@@ -150,7 +150,7 @@ func TestBrokerThatIsBehindEndsNothing(t *testing.T) {
 	}
 }
 
-func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
+func TestHeartbeatWithSkewedClockDoesNotCountAsBrokerContact(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	m.Clock.Stop()
 	a := openLedger(m)
@@ -173,7 +173,7 @@ func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
 	}
 }
 
-func TestABrokerThatStartsOverListsEveryGrant(t *testing.T) {
+func TestBrokerStreamThatStartsOverIsTreatedAsAFullListOfGrants(t *testing.T) {
 	h := newAgingHost(t)
 	listed := h.grant("erin")
 	first := h.d.Chain.Proofs()[0]
@@ -202,7 +202,7 @@ func TestABrokerThatStartsOverListsEveryGrant(t *testing.T) {
 	}
 }
 
-func TestAHostThatMayHaveMissedAnEndHasNoContactUntilTheNextList(t *testing.T) {
+func TestHostIgnoresHeartbeatsAfterUnreadableFrameUntilFullResync(t *testing.T) {
 	h := newAgingHost(t)
 	d := h.grant("alice")
 	s := h.NewStream(false, nil)
@@ -222,7 +222,7 @@ func TestAHostThatMayHaveMissedAnEndHasNoContactUntilTheNextList(t *testing.T) {
 	}
 }
 
-func TestOnlyABeatWithAValidCheckpointIsContactAndIsSaved(t *testing.T) {
+func TestOnlyHeartbeatWithValidCheckpointUpdatesLastBrokerContact(t *testing.T) {
 	h := newAgingHost(t)
 	h.pass(time.Minute)
 	want := h.clock.Now()
@@ -233,7 +233,7 @@ func TestOnlyABeatWithAValidCheckpointIsContactAndIsSaved(t *testing.T) {
 	}
 }
 
-func TestBlocksRestoresAndRemovalsArriveInAStream(t *testing.T) {
+func TestHostAppliesKeyBlocksRestoresAndRemovalsFromBrokerStream(t *testing.T) {
 	h := newAgingHost(t)
 	d := h.grant("alice")
 	key := h.Chain().Current().People["bob"].Keys[0]

@@ -20,7 +20,7 @@ var (
 		{As: "postgres", Commands: []policy.Command{policy.All}}, {As: "root", Commands: []policy.Command{"/usr/bin/id"}}}}
 )
 
-func TestAFindingWithholdsOnlyItsPart(t *testing.T) {
+func TestFindingBlocksOnlyTheKindOfAccessThatItAffects(t *testing.T) {
 	for _, c := range []struct {
 		found finding.Finding
 		grant broker.Grant
@@ -42,7 +42,7 @@ func TestAFindingWithholdsOnlyItsPart(t *testing.T) {
 	}
 }
 
-func TestAFindingWithholdsOneAccount(t *testing.T) {
+func TestFindingAboutOneAccountBlocksOnlyThatAccount(t *testing.T) {
 	about := func(account string) finding.Finding {
 		return finding.Finding{Where: account, Withholds: finding.Parts(finding.OneAccount)}
 	}
@@ -72,7 +72,7 @@ func TestAFindingWithholdsOneAccount(t *testing.T) {
 	}
 }
 
-func TestABypassWithholdsOnlyRolesThatAskForIt(t *testing.T) {
+func TestBypassOnAHostSuspendsOnlyTheRolesThatAskForThat(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		root := doc.Roles["root"]
 		root.OnFinding = policy.OnFindingWithhold
@@ -96,7 +96,7 @@ func TestABypassWithholdsOnlyRolesThatAskForIt(t *testing.T) {
 	}
 }
 
-func TestOnlyChangedFindingsWakeTheLoop(t *testing.T) {
+func TestAgentIsWokenOnlyWhenTheFindingsChange(t *testing.T) {
 	h := newAgingHost(t)
 	for _, want := range []int{1, 0} {
 		h.runLoop()

@@ -10,7 +10,7 @@ import (
 )
 
 // One descriptor lets the agent accept a connection, but not read /proc to see who made it.
-func TestOneFreeFileDescriptorIsAShortage(t *testing.T) {
+func TestShortageIsReportedWhenOnlyOneFileDescriptorIsFree(t *testing.T) {
 	var probe Probe
 	isShort := func() bool {
 		return slices.ContainsFunc(probe.Findings(), func(f finding.Finding) bool { return f.ID == finding.FilesExhausted })

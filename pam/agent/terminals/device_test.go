@@ -30,7 +30,7 @@ func deviceOf(t *testing.T, s *hosttest.Terminal) device {
 	return device(m.Terminal)
 }
 
-func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
+func TestNoticeIsWrittenOnlyToTerminalsInGrantsUnit(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
 	unit := hosttest.OpenUnit(t, u, stemForTests)
 	one := hosttest.NewTerminal(t, nil, "/bin/sleep", "600")
@@ -61,7 +61,7 @@ func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
 }
 
 // sudo copies the output of its command's terminal to the outer one, so only the outer one gets the line.
-func TestInnerTerminalGetsNoLine(t *testing.T) {
+func TestNoticeIsWrittenToOuterTerminalNotNestedOne(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
 	unit := hosttest.OpenUnit(t, u, stemForTests)
 	outer := hosttest.NewTerminal(t, nil, "/bin/sh", "-c",
@@ -84,7 +84,7 @@ func TestInnerTerminalGetsNoLine(t *testing.T) {
 
 // Attack: people choose what their processes hold open and what their terminal takes. The agent opens only terminals,
 // follows no link, and waits for none.
-func TestThreatOnlyTerminalsAreWrittenTo(t *testing.T) {
+func TestThreat_NoticesAreWrittenOnlyToTerminalsAndNeverBlock(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
 	unit := hosttest.OpenUnit(t, u, stemForTests)
 	trap, err := os.Create(filepath.Join(t.TempDir(), "trap"))
@@ -120,7 +120,7 @@ func TestThreatOnlyTerminalsAreWrittenTo(t *testing.T) {
 }
 
 // Attack: a program's own name is in the line of /proc from which the agent reads its terminal.
-func TestThreatProgramNameForgesNoTerminal(t *testing.T) {
+func TestThreat_ProcessNameCannotSpoofTTYInProcStat(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, ") S 1 1 1 34816")
 	data, err := os.ReadFile("/bin/sleep")

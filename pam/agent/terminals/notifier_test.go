@@ -19,7 +19,7 @@ import (
 )
 
 // The loop that ends grants calls Notify, and must never wait for a terminal.
-func TestAFullQueueOfNoticesHoldsNobodyUp(t *testing.T) {
+func TestQueueingATerminalWarningDoesNotBlockWhenTheQueueIsFull(t *testing.T) {
 	var journal strings.Builder
 	n := NewNotifier(slog.New(slog.NewTextHandler(&journal, nil)))
 	for range maxNotices + 1 {
@@ -32,7 +32,7 @@ func TestAFullQueueOfNoticesHoldsNobodyUp(t *testing.T) {
 
 // Attack: everybody can mount other terminals in a namespace of their own, with the numbers of other people's
 // terminals. The line about alice's window must not appear on those.
-func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
+func TestThreat_WarningIsNotWrittenToATerminalOfAnotherMountNamespace(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
 	unit := hosttest.OpenUnit(t, u, stemForTests)
 	victim := hosttest.NewTerminal(t, nil, "/bin/sleep", "600")

@@ -63,7 +63,7 @@ func TestChecksAreSkippedOnlyWhileTheirInputsAreUnchanged(t *testing.T) {
 	wantAfter(checkPause, 0, "the hash is confirmed")
 }
 
-func TestRunComparesTheInputs(t *testing.T) {
+func TestRunningMonitorPollsForChangesToWhatItChecks(t *testing.T) {
 	h := newWatchedHost(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

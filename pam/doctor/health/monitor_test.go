@@ -110,7 +110,7 @@ func (h *watchedHost) observe() {
 	}
 }
 
-func TestRunChecksWhatItIsGiven(t *testing.T) {
+func TestMonitorRunsWhicheverChecksAreConfigured(t *testing.T) {
 	for _, access := range []bool{true, false} {
 		h := newWatchedHost(t)
 		ran := make(chan struct{})
@@ -132,7 +132,7 @@ func TestRunChecksWhatItIsGiven(t *testing.T) {
 	}
 }
 
-func TestRepeatWaitsForThePauseOrTheNextTick(t *testing.T) {
+func TestMonitorWaitsBetweenChecksForTheRequestedOrDefaultInterval(t *testing.T) {
 	var waits []time.Duration
 	m := New(Config{Clock: clock.Clock{Boot: func() time.Duration { return 0 },
 		After: func(d time.Duration) <-chan time.Time {
@@ -153,7 +153,7 @@ func TestRepeatWaitsForThePauseOrTheNextTick(t *testing.T) {
 	}
 }
 
-func TestTheStateNamesTheBrokersThatAnsweredTheLastCheck(t *testing.T) {
+func TestHostStateListsBrokersReachableAtLastCheck(t *testing.T) {
 	for _, c := range []struct {
 		found   finding.Finding
 		reaches bool

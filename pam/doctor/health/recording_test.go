@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/hosttest"
 )
 
-func TestRevisionWithRecordingsIsCheckedAtOnce(t *testing.T) {
+func TestPolicyThatEnablesRecordingTriggersImmediateHostCheck(t *testing.T) {
 	h := newWatchedHost(t)
 	h.c.Checks = h.script.asChecks()
 	w := accessWatch{m: h.Monitor}
@@ -36,7 +36,7 @@ func TestRevisionWithRecordingsIsCheckedAtOnce(t *testing.T) {
 	}
 }
 
-func TestFindingAboutRecordingOutlastsAnUnreadableSSHD(t *testing.T) {
+func TestFindingAboutRecordingIsKeptWhileSSHDConfigIsUnreadable(t *testing.T) {
 	before := []finding.Finding{finding.New(finding.RecorderOverruled, "sshd", "", ""), finding.New(finding.RecordingSudo, "sudo", "", "")}
 	got := stillCounted(before, []finding.Finding{finding.New(finding.SSHDRefuses, "sshd", "", "")})
 	if len(got) != 1 || got[0] != before[0] {

@@ -28,7 +28,7 @@ func (h *watchedHost) takeNextRevision() {
 	}
 }
 
-func TestRevisionDuringARepairIsNoBypass(t *testing.T) {
+func TestPolicyChangeDuringRepairIsNotReportedAsBypass(t *testing.T) {
 	h := newWatchedHost(t)
 	h.script.findings = []finding.Finding{changedFile}
 	h.c.Checks = h.script.asChecks()
@@ -49,7 +49,7 @@ func TestRevisionDuringARepairIsNoBypass(t *testing.T) {
 	}
 }
 
-func TestSteadyRevisionsHideNoBypass(t *testing.T) {
+func TestBypassIsReportedEvenIfPolicyRevisionsKeepArriving(t *testing.T) {
 	const revisions = 20
 	h := newWatchedHost(t)
 	h.script.findings = []finding.Finding{changedFile}
@@ -92,7 +92,7 @@ func TestChangedFileIsLoggedUnlessARevisionIsBeingApplied(t *testing.T) {
 	}
 }
 
-func TestAgentThatIsSavingARevisionIsNotBehind(t *testing.T) {
+func TestAgentIsNotReportedOutOfDateWhileSavingPolicyRevision(t *testing.T) {
 	h := newWatchedHost(t)
 	h.c.Checks.Rest = func(context.Context) ([]finding.Finding, error) {
 		if h.revision() == 1 {

@@ -34,7 +34,7 @@ func TestReadinessIsReportedOnChangeAndDaily(t *testing.T) {
 
 // A finding that comes and goes uses up the ration. The state is right all the same, bad news still reaches the record
 // at once, and the record has the newest state when the hour is over.
-func TestBadNewsIsReportedWhenTheRationIsUsedUp(t *testing.T) {
+func TestWorseningHostStateIsReportedDespiteReportRateLimit(t *testing.T) {
 	h := newWatchedHost(t)
 	count := 0
 	for i := range 60 {
@@ -63,7 +63,7 @@ func TestBadNewsIsReportedWhenTheRationIsUsedUp(t *testing.T) {
 }
 
 // However often root switches, the record never says "enforcing" of a host that observes, and it does not fill up.
-func TestTheRecordLearnsThatAHostStoppedEnforcing(t *testing.T) {
+func TestSwitchToObserveModeAlwaysReachesAuditLog(t *testing.T) {
 	h := newWatchedHost(t)
 	all := h.reports()
 	for i := range 200 {
@@ -84,7 +84,7 @@ func TestTheRecordLearnsThatAHostStoppedEnforcing(t *testing.T) {
 	}
 }
 
-func TestTheDoctorLooksAgain(t *testing.T) {
+func TestDoctorChecksAgainAfterANewFindingOrAChangeOnTheHost(t *testing.T) {
 	for sentence, change := range map[string]func(*watchedHost){
 		"soon after a new finding, which may be true for a moment only": func(h *watchedHost) {
 			h.m.Clock.Pass(retryPause + time.Second)
@@ -110,7 +110,7 @@ func TestTheDoctorLooksAgain(t *testing.T) {
 	}
 }
 
-func TestAnyFindingsFitAState(t *testing.T) {
+func TestManyMalformedFindingsAreTruncatedToValidHostState(t *testing.T) {
 	a := newWatchedHost(t)
 	var many []finding.Finding
 	for i := range 200 {
@@ -125,7 +125,7 @@ func TestAnyFindingsFitAState(t *testing.T) {
 	}
 }
 
-func TestFindingsFitAReport(t *testing.T) {
+func TestFindingsAreTruncatedAndSanitisedToFitReport(t *testing.T) {
 	var many []finding.Finding
 	for range 200 {
 		many = append(many, finding.Finding{ID: "unread", Where: "a\x1b[2J\nb", What: strings.Repeat("é\xff", 400)})

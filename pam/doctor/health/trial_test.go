@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/finding"
 )
 
-func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
+func TestObservingHostIsReadyOnlyAfterADryRunOfEnforcementPasses(t *testing.T) {
 	h := newWatchedHost(t)
 	var refused []finding.Finding
 	var failure error

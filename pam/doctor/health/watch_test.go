@@ -20,7 +20,7 @@ import (
 )
 
 // Everything is checked when the fingerprint changed, and every few minutes; not otherwise.
-func TestEverythingIsCheckedOnlyAfterAChange(t *testing.T) {
+func TestFullHostCheckRunsOnlyOnChangeOrPeriodically(t *testing.T) {
 	a := newWatchedHost(t)
 	m := a.m
 	l := &scriptedCheck{fingerprint: "1"}
@@ -42,7 +42,7 @@ func TestEverythingIsCheckedOnlyAfterAChange(t *testing.T) {
 
 // A file that cannot be read is logged and changes nothing, however long it lasts: what worked works, and what was
 // withheld stays withheld. A look that can read everything decides anew.
-func TestUnreadableFileChangesNoFinding(t *testing.T) {
+func TestUnreadableFileLeavesPreviousFindingsUnchanged(t *testing.T) {
 	planted := finding.Finding{ID: "sudoers_of_no_grant", Where: "g-x", What: "no grant's", Kind: "widens",
 		Withholds: "sudo"}
 	refused := finding.Finding{ID: "sudoers_refused", Where: "/etc/sudoers", What: "50-x:3:1: syntax error",
@@ -93,7 +93,7 @@ func TestUnreadableFileChangesNoFinding(t *testing.T) {
 }
 
 // The agent first repairs what enforce would repair, and only what is left counts.
-func TestRepairedFindingIsDropped(t *testing.T) {
+func TestFindingIsNotReportedIfTheAgentRepairsIt(t *testing.T) {
 	a := newWatchedHost(t)
 	m := a.m
 	l := &scriptedCheck{fingerprint: "1", findings: []finding.Finding{{ID: "file_gone",
@@ -121,7 +121,7 @@ func TestRepairedFindingIsDropped(t *testing.T) {
 // A change during a check makes wrong findings: here PAM lets an account pass, and the file that makes the account
 // grant-only was still there a moment before. Another check finds what is wrong, and that it can be repaired. Somebody
 // who changes files without end hides no finding.
-func TestLookDuringAChangeIsRepeated(t *testing.T) {
+func TestHostCheckIsRepeatedIfFilesChangeDuringIt(t *testing.T) {
 	a := newWatchedHost(t)
 	m := a.m
 	l := &scriptedCheck{fingerprint: "1", findings: bypassFindings}
@@ -169,7 +169,7 @@ func TestObservingHostIsNotChecked(t *testing.T) {
 }
 
 // If sudo is changed again during a repair, the same finding is back, and the fingerprint does not tell.
-func TestRepairIsTriedOnceMoreWithoutAPause(t *testing.T) {
+func TestRepairIsRetriedOnceImmediatelyIfFindingReturns(t *testing.T) {
 	a := newWatchedHost(t)
 	l := &scriptedCheck{fingerprint: "1", findings: []finding.Finding{{ID: "file_changed", Kind: finding.Written}}}
 	a.c.Checks = l.asChecks()
@@ -187,7 +187,7 @@ func TestRepairIsTriedOnceMoreWithoutAPause(t *testing.T) {
 	}
 }
 
-func TestWhenTheNextCheckRuns(t *testing.T) {
+func TestNextHostCheckRunsSoonerAfterNewFindingOrFailure(t *testing.T) {
 	broken := []finding.Finding{finding.New(finding.FileChanged, "", "", "")}
 	type check struct {
 		found []finding.Finding
@@ -218,7 +218,7 @@ func TestWhenTheNextCheckRuns(t *testing.T) {
 	}
 }
 
-func TestUnreadableFileKeepsOnlyWhatItHides(t *testing.T) {
+func TestOldFindingIsKeptOnlyIfUnreadableFilePreventsRecheck(t *testing.T) {
 	planted := finding.New(finding.SudoersOfNoGrant, "a", "", "")
 	other := finding.New(finding.SudoersOfNoGrant, "b", "", "")
 	unread := finding.New(finding.SudoersRefused, "", "", "")
@@ -234,7 +234,7 @@ func TestUnreadableFileKeepsOnlyWhatItHides(t *testing.T) {
 	}
 }
 
-func TestInterruptedOrFailedCheckChangesNothing(t *testing.T) {
+func TestInterruptedOrFailedCheckCausesNoRepairsOrFindings(t *testing.T) {
 	a := newWatchedHost(t)
 	l := &scriptedCheck{fingerprint: "1", findings: []finding.Finding{{Kind: finding.Written}}, err: context.Canceled}
 	a.c.Checks = l.asChecks()
@@ -283,7 +283,7 @@ func TestEachFindingIsLoggedOnceWithItsMeaning(t *testing.T) {
 	}
 }
 
-func TestOnlyAcceptedFindingsArePrivileges(t *testing.T) {
+func TestOnlyAcceptedFindingsAreListedAsStandingPrivileges(t *testing.T) {
 	got := AcceptedPrivileges([]finding.Finding{{ID: "open"}, {ID: "allowed", Accepted: true}})
 	if len(got) != 1 || got[0].Subject != "allowed" {
 		t.Errorf("%+v", got)

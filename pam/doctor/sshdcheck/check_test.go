@@ -36,7 +36,7 @@ func enforcing(o *ostest.OS, p configfiles.Plan, before, after string) Host {
 	return Host{Plan: p, OtherAccounts: []statement.Account{"sshd", "alice"}}
 }
 
-func TestReadConfigs(t *testing.T) {
+func TestSSHDConfigThatUnderminesOurDropInIsReported(t *testing.T) {
 	one := sshd.Found{Servers: []sshd.Server{{}}}
 	reads := func(p configfiles.Plan, before, after string, want ...string) func(*ostest.OS) {
 		return func(o *ostest.OS) {
@@ -97,7 +97,7 @@ func sshdCase(p configfiles.Plan, before, after string, want ...string) func(*os
 	}
 }
 
-func TestSettingsOfGrantOnlyAccounts(t *testing.T) {
+func TestOverriddenSSHDSettingsAreReportedForAccountsThatNeedAGrant(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"only our drop-in": sshdCase(roles, "", ""),
 		"a Match for the second account": sshdCase(roles, "Match User root\nAuthorizedPrincipalsFile /x\nMatch all", "",
@@ -122,7 +122,7 @@ func TestSettingsOfGrantOnlyAccounts(t *testing.T) {
 	})
 }
 
-func TestOtherAccountsDoNotTrustOurCA(t *testing.T) {
+func TestSSHDTrustingOurCAForOtherAccountsIsReported(t *testing.T) {
 	const trust = "TrustedUserCAKeys " + copyOfCA
 	withoutPAM := func(p configfiles.Plan, want ...string) func(*ostest.OS) {
 		return func(o *ostest.OS) {

@@ -10,7 +10,7 @@ import (
 )
 
 // An sshd with another PAM service name uses a stack without our module.
-func TestThreatSSHDWithAnotherPAMServiceIsFound(t *testing.T) {
+func TestThreat_SSHDWithAnotherPAMServiceIsFound(t *testing.T) {
 	have := sshd.ParseSettings("usepam yes\npamservicename sshd\n")
 	for _, s := range (configfiles.Plan{}).GrantOnlySettings() {
 		have[strings.ToLower(s.Keyword)] = []string{s.Value}
@@ -25,7 +25,7 @@ func TestThreatSSHDWithAnotherPAMServiceIsFound(t *testing.T) {
 	}
 }
 
-func TestOnlyPrincipalKeywordsWithholdLogins(t *testing.T) {
+func TestOnlyFindingsAboutSSHDsPrincipalsSettingsBlockLogins(t *testing.T) {
 	if aboutKeyword("AuthorizedPrincipalsFile") != finding.AboutPrincipals || aboutKeyword("AuthorizedKeysFile") != "" {
 		t.Error("the keywords by which sshd asks the agent are not told from the others")
 	}

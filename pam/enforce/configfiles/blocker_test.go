@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestThreatListedKeysOnlyOpensNoAccountForABlocker(t *testing.T) {
+func TestThreat_BlockersKeyIsNotAuthorizedToLogInToAnyAccount(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		brokertest.WithBlocker(doc)
 		doc.ListedKeysOnly = &policy.ListedKeysOnly{Hosts: policy.Selector{Any: true}}

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestWhoCanKeepTheirRulesOrAKeyForAnyCommand(t *testing.T) {
+func TestBroadExemptionIsRefusedForRootAndForAccountsThatHumansUse(t *testing.T) {
 	for account, applies := range map[statement.Account]bool{"borg": true, "postgres": true, "root": false, "deploy": false,
 		"alice": false, "Alice": false} {
 		p, found := Plan{

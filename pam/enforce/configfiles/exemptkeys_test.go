@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOnlyProgramsKeysOfGrantOnlyAccountsAreWritten(t *testing.T) {
+func TestExemptKeyIsWrittenOnlyIfNoUserOwnsItAndItsAccountNeedsAGrant(t *testing.T) {
 	p := db1(Debian())
 	p.ExemptKeys = []policy.ExemptKey{{Account: "deploy", Key: ca, Command: "dump"}}
 	if p.SSHD() != db1(Debian()).SSHD() || len(p.ExemptKeyFiles()) > 0 {

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestOwnKeyFiles(t *testing.T) {
+func TestPersonalAccountsAuthorizeOnlyKeysThatAreInThePolicyOrExempt(t *testing.T) {
 	p := db1(Debian())
 	if len(p.OwnKeyFiles()) > 0 || strings.Contains(p.SSHD(), "*,") {
 		t.Fatalf("a policy without own accounts has:\n%s%v", p.SSHD(), p.OwnKeyFiles())
@@ -37,7 +37,7 @@ func TestOwnKeyFiles(t *testing.T) {
 	}
 }
 
-func TestNobodyCanMakeThePrincipalsFileOfOwnAccounts(t *testing.T) {
+func TestNobodyCanCreateThePrincipalsFileThatPersonalAccountsUse(t *testing.T) {
 	_, file, found := strings.Cut(matchUser("*", db1(Debian()).CertificateSettings()), "AuthorizedPrincipalsFile ")
 	file = strings.TrimSpace(file)
 	if !found || !strings.HasPrefix(file, "/proc/") {
@@ -48,7 +48,7 @@ func TestNobodyCanMakeThePrincipalsFileOfOwnAccounts(t *testing.T) {
 	}
 }
 
-func TestListedKeysOnlyHoldsOnTheHostsThatItSelects(t *testing.T) {
+func TestRestrictionToKeysInThePolicyAppliesOnlyToSelectedHosts(t *testing.T) {
 	db := map[string]string{"tier": "db"}
 	web := map[string]string{"tier": "web"}
 	chain := brokertest.New(t, func(doc *policy.Document) {
@@ -70,7 +70,7 @@ func TestListedKeysOnlyHoldsOnTheHostsThatItSelects(t *testing.T) {
 	}
 }
 
-func TestCAFileKeepsUntrustedKeysAsComments(t *testing.T) {
+func TestCAFileKeepsFormerCAKeysAsComments(t *testing.T) {
 	d := brokertest.New(t, nil)
 	former := string(d.Chain.Current().Brokers["b1"].CA)
 	d.AdoptPolicy(d.SignPolicyWith(d.NextPolicy(func(doc *policy.Document) {

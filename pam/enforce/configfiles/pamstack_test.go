@@ -75,7 +75,7 @@ func beforeAndAfter(marked string) (before, after string) {
 	return before, after
 }
 
-func TestHandEditedStacksKeepTheirLines(t *testing.T) {
+func TestAddingAndRemovingOurPAMLinesPreservesHandEditedStacks(t *testing.T) {
 	for sentence, marked := range editedStacks {
 		before, after := beforeAndAfter(marked)
 		if diff := cmp.Diff(after, WithModuleLines(before, true)) + cmp.Diff(before, WithoutModuleLines(after)); diff != "" {
@@ -87,7 +87,7 @@ func TestHandEditedStacksKeepTheirLines(t *testing.T) {
 	}
 }
 
-func TestOnlyOurLinesAreRemoved(t *testing.T) {
+func TestRemovingOurPAMLinesLeavesOtherLines(t *testing.T) {
 	const jump, systemd = "session [success=1 default=ignore] pam_succeed_if.so uid = 7\n", "session optional pam_systemd.so\n"
 	const theirs = "# account required pam_pim.so\naccount optional pam_pim.so\n"
 	for sentence, c := range map[string]struct{ text, want string }{
@@ -100,7 +100,7 @@ func TestOnlyOurLinesAreRemoved(t *testing.T) {
 	}
 }
 
-func TestCallsModuleWantsLinesThatTakeEffect(t *testing.T) {
+func TestOurModuleCountsAsInstalledOnlyIfItsPAMLinesTakeEffect(t *testing.T) {
 	start := strings.Join(Debian().PAM.SessionStart, "\n") + "\n"
 	ours := moduleLine("session")
 	for text, want := range map[string]bool{
@@ -154,7 +154,7 @@ func TestAnObservingHostLeavesPAMSystemdAlone(t *testing.T) {
 	}
 }
 
-func TestInsideLineAtTheStartOfAFile(t *testing.T) {
+func TestOurPAMLineIsInsertedBeforePAMSystemdEvenAtTheStartOfAFile(t *testing.T) {
 	const systemd, jump = "session optional pam_systemd.so\n", "session [success=1 default=ignore] pam_x.so\n"
 	for text, want := range map[string]string{systemd: InsideLine + systemd,
 		jump + systemd: strings.Replace(jump, "1", "2", 1) + InsideLine + systemd} {
@@ -164,7 +164,7 @@ func TestInsideLineAtTheStartOfAFile(t *testing.T) {
 	}
 }
 
-func TestNoPasswordLineBeginsTheAuthPhase(t *testing.T) {
+func TestPAMLineThatSkipsThePasswordIsPlacedFirstInTheAuthPhase(t *testing.T) {
 	const auth, account = "auth required pam_unix.so\n", "account required pam_unix.so\n"
 	for text, want := range map[string]string{
 		account:                           account,
@@ -179,7 +179,7 @@ func TestNoPasswordLineBeginsTheAuthPhase(t *testing.T) {
 	}
 }
 
-func TestControlsThatMayEndAPhase(t *testing.T) {
+func TestPAMControlsThatCanSkipLaterLinesAreRecognised(t *testing.T) {
 	for control, want := range map[string]struct{ account, session bool }{
 		"required": {}, "optional": {}, "[success=ok ignore=ignore default=bad]": {},
 		"requisite": {false, true}, "[success=ok default=die]": {false, true},
@@ -192,7 +192,7 @@ func TestControlsThatMayEndAPhase(t *testing.T) {
 	}
 }
 
-func TestJumpsToSystemd(t *testing.T) {
+func TestPAMLinesThatJumpToPAMSystemdAreDetected(t *testing.T) {
 	for before, want := range map[string]int{
 		"session [success=1] a.so\n":                                            1,
 		"-Session [success=ok \\\n default=1] a.so\n":                           1,

@@ -11,7 +11,7 @@ import (
 )
 
 // The tools that read the text check it: visudo, and cvtsudoers for its meaning.
-func TestSudoersMeansWhatItShould(t *testing.T) {
+func TestGeneratedSudoersParsesAsIntendedInVisudoAndCvtsudoers(t *testing.T) {
 	p := db1(Debian(), backup)
 	path := filepath.Join(t.TempDir(), "sudoers")
 	if err := os.WriteFile(path, []byte(p.Sudoers()), 0o440); err != nil {

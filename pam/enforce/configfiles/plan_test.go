@@ -54,7 +54,7 @@ func files(platform Platform) string {
 }
 
 // A changed byte makes every host rewrite the file at its upgrade, and reload sshd.
-func TestFilesOnDebianStayTheSame(t *testing.T) {
+func TestGeneratedDebianFilesMatchGoldenFile(t *testing.T) {
 	want, err := os.ReadFile("testdata/debian.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestFilesOnDebianStayTheSame(t *testing.T) {
 	}
 }
 
-func TestPlanForListsGrantOnlyAccounts(t *testing.T) {
+func TestOnlyAccountsOfRolesThatSelectTheHostNeedAGrant(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		labels map[string]string
 		want   []statement.Account
@@ -83,14 +83,14 @@ func TestPlanForListsGrantOnlyAccounts(t *testing.T) {
 	}
 }
 
-func TestAliasesOfRootAreGrantOnly(t *testing.T) {
+func TestOtherAccountsWithRootsUIDAlsoNeedAGrant(t *testing.T) {
 	p := Plan{GrantOnly: []statement.Account{"root"}}.WithAliases(map[statement.Account]uint32{"root": 0, "toor": 0, "alice": 1000})
 	if diff := cmp.Diff([]statement.Account{"root", "toor"}, p.GrantOnly); diff != "" {
 		t.Error(diff)
 	}
 }
 
-func TestExemptAccountsAreChecked(t *testing.T) {
+func TestExemptionsRequireExactCommandsAndServiceAccount(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		exempt  Exempt
 		refused bool
@@ -122,7 +122,7 @@ func TestSSHDTrustsOurCAOnlyInMatchBlocks(t *testing.T) {
 }
 
 // A new policy revision may give an account that host.yaml exempts. The other exemptions stay.
-func TestRefusedExemptionKeepsTheOthers(t *testing.T) {
+func TestRefusingOneExemptionKeepsTheOthers(t *testing.T) {
 	fine := Exempt{Account: "backup", As: "root", Commands: []policy.Command{"/usr/bin/true"}}
 	reached := fine
 	reached.Account = "postgres"
@@ -134,14 +134,14 @@ func TestRefusedExemptionKeepsTheOthers(t *testing.T) {
 	}
 }
 
-func TestAnAccountThatDoesNotExistHasNoAliases(t *testing.T) {
+func TestNonexistentAccountIsNotMistakenForAnAliasOfRoot(t *testing.T) {
 	p := Plan{GrantOnly: []statement.Account{"deploy"}}.WithAliases(map[statement.Account]uint32{"root": 0})
 	if diff := cmp.Diff([]statement.Account{"deploy"}, p.GrantOnly); diff != "" {
 		t.Error(diff)
 	}
 }
 
-func TestOneRoleIsEnoughForOwnLoginsOrRecording(t *testing.T) {
+func TestHostIsSetUpForPersonalLoginsOrRecordingIfAnyRoleNeedsThem(t *testing.T) {
 	login := []statement.Account{"deploy"}
 	for sentence, c := range map[string]struct {
 		role         policy.Role
@@ -163,7 +163,7 @@ func TestOneRoleIsEnoughForOwnLoginsOrRecording(t *testing.T) {
 	}
 }
 
-func TestHostAcceptsOnlyNamedFindingsThatMayBeAccepted(t *testing.T) {
+func TestFindingIsAcceptedOnlyIfHostYAMLListsItAndItsKindAllowsThat(t *testing.T) {
 	bypass := finding.New(finding.FileMode, "/a", "", "")
 	widens := finding.New(finding.SSHDCAElsewhere, "/a", "", "")
 	p := Plan{Accept: []string{bypass.Name(), widens.Name()}}
@@ -172,7 +172,7 @@ func TestHostAcceptsOnlyNamedFindingsThatMayBeAccepted(t *testing.T) {
 	}
 }
 
-func TestModuleNames(t *testing.T) {
+func TestPAMModuleIsToldWhichAccountsNeedAGrantOrAreForBreakGlass(t *testing.T) {
 	p := db1(Debian())
 	if got := p.ModuleNames(); !slices.Equal(got, p.GrantOnly) || strings.Contains(p.Sudoers(), "breakglass") {
 		t.Errorf("without custodians: %q\n%s", got, p.Sudoers())
@@ -185,7 +185,7 @@ func TestModuleNames(t *testing.T) {
 	}
 }
 
-func TestSSHDDropInHasOnlyWhatThePlanNeeds(t *testing.T) {
+func TestSSHDDropInHasOnlyTheSettingsThatTheHostsRolesNeed(t *testing.T) {
 	root := []statement.Account{"root"}
 	const ownAccounts = "Match User *,!root,!breakglass\n"
 	for sentence, c := range map[string]struct {
@@ -212,7 +212,7 @@ func TestSSHDDropInHasOnlyWhatThePlanNeeds(t *testing.T) {
 	}
 }
 
-func TestSharedCAFileHasNoKey(t *testing.T) {
+func TestCAFileHasNoKeyWhenOtherAccountsAlsoTrustIt(t *testing.T) {
 	if text := (Plan{CAs: []statement.Key{ca}, CAFileShared: true}).CAKeys(); strings.Contains(text, ca) {
 		t.Error(text)
 	}

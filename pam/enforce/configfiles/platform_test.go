@@ -44,7 +44,7 @@ func debianWords(t *testing.T) *regexp.Regexp {
 	return regexp.MustCompile(strings.Join(words, "|"))
 }
 
-func TestPlanForAnotherPlatformHasNothingOfDebian(t *testing.T) {
+func TestFilesGeneratedForAnotherPlatformContainNothingDebianSpecific(t *testing.T) {
 	other := Debian()
 	n := 0
 	eachString(t, reflect.ValueOf(&other).Elem(), "Debian", func(v reflect.Value) {
@@ -58,7 +58,7 @@ func TestPlanForAnotherPlatformHasNothingOfDebian(t *testing.T) {
 }
 
 // A string in the code of a host that only fits Debian would be wrong on the next platform.
-func TestOnlyDebianGoNamesWhatDebianHas(t *testing.T) {
+func TestDebianSpecificStringsAppearInOnlyOneSourceFile(t *testing.T) {
 	words := debianWords(t)
 	positions := token.NewFileSet()
 	inPAM, _ := filepath.Glob("../../*/*.go") // the patterns are valid

@@ -7,7 +7,7 @@ import (
 )
 
 // A field that is added to Platform for Debian must be thought of here too.
-func TestRHELLacksOnlyWhatDebiansToolsNeed(t *testing.T) {
+func TestRHELPlatformSetsAllFieldsExceptDebianOnlyOnes(t *testing.T) {
 	var unset []string
 	p := reflect.ValueOf(RHEL())
 	for _, part := range []string{"PAM", "SSH", "Packages"} {
@@ -24,7 +24,7 @@ func TestRHELLacksOnlyWhatDebiansToolsNeed(t *testing.T) {
 	}
 }
 
-func TestHintsNameTheStackThatAServiceIncludes(t *testing.T) {
+func TestSuggestedPAMIncludeLineNamesEachPlatformsSharedStack(t *testing.T) {
 	for want, got := range map[string]string{
 		"account include password-auth": RHEL().PAM.IncludeLine("sshd", "account"),
 		"session include system-auth":   RHEL().PAM.IncludeLine("sudo", "session"),

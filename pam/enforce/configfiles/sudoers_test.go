@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func TestSudoersLeavesOutOnlyUnknownSettings(t *testing.T) {
+func TestSudoersOmitsOnlySettingsThatSudoDoesNotSupport(t *testing.T) {
 	p := db1(Debian(), backup)
 	p.Breakglass = &policy.Breakglass{}
 	rules := slices.DeleteFunc(slices.Collect(strings.Lines(p.Sudoers())),

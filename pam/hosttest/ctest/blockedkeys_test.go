@@ -87,7 +87,7 @@ func TestBlockedKeysAreFoundInEveryForm(t *testing.T) {
 	})
 }
 
-func TestWhichListsOfBlockedKeysAreRead(t *testing.T) {
+func TestBlockedKeysAreReadFromDiskUnlessTheCopyInRunDirIsCurrent(t *testing.T) {
 	const current = " /run/pim-ssh/blocked-keys-current= "
 	stolen := sshStrings("ssh-ed25519", "stolen")
 	line := keyLine(stolen)

@@ -12,7 +12,7 @@ const (
 	noAnswer = "error pim-ssh: refused: pim-hostd did not; denied"
 )
 
-func TestOnlyRootsAgentIsAsked(t *testing.T) {
+func TestModuleConnectsOnlyToAgentSocketOwnedByRoot(t *testing.T) {
 	at := func(path string) string { return " listen=" + path + " arg=socket=" + path + " account" }
 	longest := "/run/" + strings.Repeat("s", 102)
 	run(t, sudo+"answer=allow", []scenario{
@@ -32,7 +32,7 @@ func TestOnlyRootsAgentIsAsked(t *testing.T) {
 	})
 }
 
-func TestFailuresOnTheConnectionRefuse(t *testing.T) {
+func TestAgentConnectionFailuresDenyAccess(t *testing.T) {
 	const waited = "; waited 15000 ms"
 	scenarios := []scenario{
 		{"a few bytes at a time", "trickle account", allowed},
@@ -62,7 +62,7 @@ func TestFailuresOnTheConnectionRefuse(t *testing.T) {
 	run(t, sudo+"answer=allow", scenarios)
 }
 
-func TestOnlyThoseWhoNeedAGrantWaitLong(t *testing.T) {
+func TestOnlyCallersThatNeedGrantGetLongAgentTimeout(t *testing.T) {
 	const late = "ask A; " + noAnswer
 	run(t, "answer=allow delay=14000", []scenario{
 		{"sudo", sudo + "account", allowed + "; waited 14000 ms"},
@@ -73,7 +73,7 @@ func TestOnlyThoseWhoNeedAGrantWaitLong(t *testing.T) {
 	})
 }
 
-func TestPrincipalsPrintsOnlyWhatTheAgentAllows(t *testing.T) {
+func TestPrincipalsHelperPrintsOnlyWhatTheAgentAllows(t *testing.T) {
 	const (
 		printed = "ask P; " + principal + "; ok"
 		command = `ask P; command="/usr/lib/pim-ssh/pim-record login`

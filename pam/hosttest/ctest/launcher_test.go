@@ -11,7 +11,7 @@ const (
 	fallsBack = "reports unrecorded; exec /bin/zsh(-zsh) in /real"
 )
 
-func TestLauncherReadsItsArguments(t *testing.T) {
+func TestRecorderLauncherAcceptsOnlyValidArguments(t *testing.T) {
 	run(t, loginHost, []scenario{
 		{"sudo", "launch=sudo", "sudo recorder for /run/pim-ssh/record.sock"},
 		{"options", "launch=sudo,--socket,/s,--required", "required sudo recorder for /s"},
@@ -29,7 +29,7 @@ func TestLauncherReadsItsArguments(t *testing.T) {
 	})
 }
 
-func TestLauncherEndsAsTheSessionDid(t *testing.T) {
+func TestLauncherPassesOnSessionExitStatusAndReportsCrashes(t *testing.T) {
 	const recorder, crashed = "login recorder; ", "pim-ssh: session ended:; exit 125"
 	run(t, loginHost, []scenario{
 		{"an exit code", "states=10,20,20,37 launch=login", recorder + "closes 0; closes 1; exit 7"},
@@ -41,7 +41,7 @@ func TestLauncherEndsAsTheSessionDid(t *testing.T) {
 	})
 }
 
-func TestLauncherOfACommandNeverFallsBackToAShell(t *testing.T) {
+func TestLauncherOfAnApprovedCommandNeverFallsBackToAShell(t *testing.T) {
 	const recorder, notRun = "login recorder; ", "pim-ssh: the command did not run,; exit 125"
 	run(t, loginHost+" SSH_ORIGINAL_COMMAND:=id", []scenario{
 		{"no process", "fail=fork launch=command", notRun},
@@ -51,7 +51,7 @@ func TestLauncherOfACommandNeverFallsBackToAShell(t *testing.T) {
 	})
 }
 
-func TestLoginWithoutARecorderIsMarkedOrRefused(t *testing.T) {
+func TestLoginWithoutRecorderIsMarkedUnrecordedOrRefusedIfRequired(t *testing.T) {
 	var scenarios []scenario
 	for _, fault := range []string{"pipe2", "fork", "dup3:1", "dup3:2", "open", "dup2"} {
 		scenarios = append(scenarios, scenario{fault, "fail=" + fault + " launch=login", fallsBack},
@@ -60,7 +60,7 @@ func TestLoginWithoutARecorderIsMarkedOrRefused(t *testing.T) {
 	run(t, loginHost, scenarios)
 }
 
-func TestUnrecordedLoginRunsWhatSSHDWould(t *testing.T) {
+func TestUnrecordedLoginRunsSameShellOrCommandAsSSHD(t *testing.T) {
 	const (
 		reports = "reports unrecorded; "
 		shell   = "exec /bin/zsh(-zsh) in /real"

@@ -18,7 +18,7 @@ const (
 // certificate is the part of a script for a login with a certificate that names a grant.
 var certificate = " keys=publickey%20cert%20" + base64.StdEncoding.EncodeToString([]byte("for "+principal)) + " "
 
-func TestWhichLoginsNeedAGrant(t *testing.T) {
+func TestLoginsToRoleAccountsOrWithGrantCertificateNeedGrant(t *testing.T) {
 	const expected = " /run/pim-ssh/logins/alice= /run/pim-ssh/logins/postgres= "
 	run(t, "", []scenario{
 		{"an ordinary account", all, passes},
@@ -44,7 +44,7 @@ func TestWhichLoginsNeedAGrant(t *testing.T) {
 	})
 }
 
-func TestWhichChangesOfUserNeedAGrant(t *testing.T) {
+func TestSudoDoasAndPkexecAreCheckedAgainstGrants(t *testing.T) {
 	const user = " uid=61001 "
 	run(t, "", []scenario{
 		{"sudo", sudo + all, refused + "; ask O; denied; ask C; ok"},
@@ -76,7 +76,7 @@ func TestWhichChangesOfUserNeedAGrant(t *testing.T) {
 	})
 }
 
-func TestSudoAsksForAPasswordOnlyIfTheAccountKeepsItsRules(t *testing.T) {
+func TestSudoPromptsForPasswordOnlyIfAccountKeepsItsSudoersRules(t *testing.T) {
 	const (
 		keeps      = state + "/.keeps-sudoers-"
 		noPassword = "error pim-ssh: no grant; maxtries"
@@ -103,7 +103,7 @@ func TestLoginsWaitBrieflyForTheGroupsOfANewGrant(t *testing.T) {
 	})
 }
 
-func TestWhichAccountsOnlyAGrantOpens(t *testing.T) {
+func TestAccountThatNeedsAGrantIsRecognisedByItsNameOrItsUID(t *testing.T) {
 	longest := strings.Repeat("a", 128)
 	known := func(name string) string {
 		return " /etc/directory=" + name + ":x:7000:7000::/:/bin/sh%0a user=" + name + " "
@@ -145,7 +145,7 @@ func TestWhichAccountsOnlyAGrantOpens(t *testing.T) {
 	})
 }
 
-func TestOwnAccountsOpenOnlyAsThePolicySays(t *testing.T) {
+func TestUsersOwnAccountsAcceptOnlyLoginsThatPolicyAllows(t *testing.T) {
 	const (
 		keysDir   = " /etc/ssh/pim-ssh-own-keys/"
 		listed    = keysDir + "alice=type%20OTHER%0atype%20MINE%0atype%20LAST%0a "
@@ -211,7 +211,7 @@ func TestOwnAccountsOpenOnlyAsThePolicySays(t *testing.T) {
 	})
 }
 
-func TestWhatTheUserIsShown(t *testing.T) {
+func TestUserSeesTheAgentsMessagesUnlessPAMIsToldToBeSilent(t *testing.T) {
 	run(t, sudo, []scenario{
 		{"a reason, in printable characters", "answer=explain silent account", "ask A; error no grant; denied"},
 		{"a remark", "answer=remark account", "ask A; info 5m left; ok"},
@@ -221,7 +221,7 @@ func TestWhatTheUserIsShown(t *testing.T) {
 	})
 }
 
-func TestBreakglassAndConsole(t *testing.T) {
+func TestBreakGlassLoginIsRefusedIfItsTimeLimitCannotBeSetUp(t *testing.T) {
 	const (
 		unit      = "0::/system.slice/pim-breakglass@7.service%0a "
 		inUnit    = " /proc/self/cgroup=" + unit
@@ -281,7 +281,7 @@ func TestBreakglassAndConsole(t *testing.T) {
 	run(t, "", scenarios)
 }
 
-func TestOurCANeedsAGrantAlsoWithoutMemory(t *testing.T) {
+func TestOurCACertificateNeedsGrantEvenWhenAllocationFails(t *testing.T) {
 	ca := strings.Repeat("OURS", 17)
 	scenarios := []scenario{
 		{"an sshd with another service name", "service=sshd2 open", "log; exit 1"},
@@ -293,7 +293,7 @@ func TestOurCANeedsAGrantAlsoWithoutMemory(t *testing.T) {
 	run(t, "/etc/ssh/pim-ssh-ca.pub=type%20"+ca+" keys=publickey%20type%20"+ca, scenarios)
 }
 
-func TestOurCAOpensOnlyLoginsThatNameAGrant(t *testing.T) {
+func TestOurCACertificateWithoutGrantPrincipalIsRefused(t *testing.T) {
 	const (
 		caFile  = " /etc/ssh/pim-ssh-ca.pub="
 		noGrant = "log refused: the login as alice; exit 1"

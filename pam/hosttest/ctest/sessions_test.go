@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestSudoContinuesOnlyTheSessionThatWasAllowed(t *testing.T) {
+func TestSudoOpensOnlyTheSessionThatTheAgentAllowed(t *testing.T) {
 	const begins, asksAgain = "ask A; ok; ask B; ok", "ask A; ok; ask O; denied"
 	in := func(lines string) string { return "/proc/self/cgroup=" + lines + " account open" }
 	run(t, sudo+inSession+"answer=session then=deny", []scenario{
@@ -42,7 +42,7 @@ func TestSudoContinuesOnlyTheSessionThatWasAllowed(t *testing.T) {
 	})
 }
 
-func TestInsideSucceedsOnlyInAUnitOfOurs(t *testing.T) {
+func TestProcessCountsAsInsideAGrantOnlyIfItRunsInOneOfOurUnits(t *testing.T) {
 	const inside, outside = "ignored; ok; ok", "ignored; ignored; ignored"
 	scenarios := []scenario{{"without a standard input", inSession + "drop=0 open", "closes 0; ok"}}
 	for path, want := range map[string]string{
@@ -78,7 +78,7 @@ func TestOnlySessionsOfAGrantGetItsSocketDirectory(t *testing.T) {
 	})
 }
 
-func TestWhichLoginsGetTheRuntimeDirectory(t *testing.T) {
+func TestOnlyGrantRelatedLoginsGetRuntimeDirectory(t *testing.T) {
 	const (
 		set  = "XDG_RUNTIME_DIR=/run/user/61001"
 		role = state + "/alice= "
@@ -114,7 +114,7 @@ func TestSudoShowsWhatTheAgentSaysAboutRemainingProcesses(t *testing.T) {
 	})
 }
 
-func TestRecordedLoginsHideTheHomeDirectory(t *testing.T) {
+func TestHOMEIsReplacedWhileARecordedLoginStarts(t *testing.T) {
 	const (
 		real, hidden = "PIM_SSH_HOME=/pg; ", "HOME=/proc/pim-ssh-no-home; "
 		failed       = "log cannot record this session, so it is refused; exit 1"
@@ -131,7 +131,7 @@ func TestRecordedLoginsHideTheHomeDirectory(t *testing.T) {
 	})
 }
 
-func TestCommandIsRefusedWhilePAMEnvironmentMayExist(t *testing.T) {
+func TestOneCommandLoginIsRefusedIfAPAMEnvironmentFileMayExist(t *testing.T) {
 	const why = "error pim-ssh: a single command is refused while /pg/.pam_environment may; "
 	home := func(length int) string {
 		return "/etc/passwd=postgres:x:61010:61011::/" + strings.Repeat("h", length-1) + ":/bin/sh"
@@ -206,7 +206,7 @@ func TestSudoRunsOnlyWithItsRequiredRecorder(t *testing.T) {
 	run(t, recorder, scenarios)
 }
 
-func TestSudoKeepsNoLogWithoutARecorder(t *testing.T) {
+func TestSudoIOLogIsDeletedIfRecorderCannotStart(t *testing.T) {
 	const (
 		dir    = "/run/pim-ssh/iolog/a"
 		log    = " " + dir + "/ttyout= " + dir + "/timing= hold=3:" + dir + "/ttyout "

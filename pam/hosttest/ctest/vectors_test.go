@@ -38,7 +38,7 @@ var builtVectors = sync.OnceValues(func() (string, error) {
 	return pamtest.Build(builds, program, pamtest.Sanitized)
 })
 
-func TestClientPassesTheWireVectors(t *testing.T) {
+func TestModulesProtocolCodeMatchesTheSharedTestVectors(t *testing.T) {
 	runner := vectorRunner(t)
 	for sentence, args := range map[string][]string{
 		"questions are written byte for byte, and never past the buffer": {"questions", wireVectors +
@@ -54,7 +54,7 @@ func TestClientPassesTheWireVectors(t *testing.T) {
 	}
 }
 
-func TestMakePrintableLeavesOnlyPrintableUTF8(t *testing.T) {
+func TestSanitisedTextContainsOnlyPrintableUTF8(t *testing.T) {
 	runner := vectorRunner(t)
 	for sentence, c := range map[string]struct{ in, want string }{
 		"plain words stay": {"10 minutes left: pim-ssh extend g-abc",
@@ -84,7 +84,7 @@ func TestMakePrintableLeavesOnlyPrintableUTF8(t *testing.T) {
 	}
 }
 
-func TestListHasOnlyWholeWords(t *testing.T) {
+func TestListMembershipMatchesOnlyWholeWords(t *testing.T) {
 	runner := vectorRunner(t)
 	for sentence, c := range map[string]struct {
 		list, name string

@@ -1,5 +1,6 @@
 // Package lyingbrokers runs seeded histories in which compromised brokers attack a real host, and checks the host
-// against the model in broker/brokertest/model. TestLyingBrokers in pam/agent supplies the agent.
+// against the model in broker/brokertest/model. TestLyingBrokersCannotMakeHostGrantMoreThanModelAllows in pam/agent
+// supplies the agent.
 //
 // Users, stewards, operators, custodians and identity providers sign messages. The brokers have their own keys and
 // everything that was ever signed, and they replay, withhold, reorder, fork, splice and forge it. Meanwhile the host

@@ -23,7 +23,7 @@ import (
 
 const blockedList = "/var/lib/pim-ssh/blocked-keys"
 
-func TestBlockedKeyOpensNothingWithoutAnAgent(t *testing.T) {
+func TestBlockedKeyIsRefusedEvenWithoutAgent(t *testing.T) {
 	h := newLoginHost(t)
 	want := func(what string, code int, options ...string) {
 		t.Helper()
@@ -102,7 +102,7 @@ func certificate(key, ca ssh.PublicKey) []byte {
 		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}}}).Marshal()
 }
 
-func TestBlockedKeysOfEveryType(t *testing.T) {
+func TestBlockedKeysOfEveryTypeAreRefused(t *testing.T) {
 	keys := keysOfEveryType(t)
 	others := keysOfEveryType(t)
 	for i, key := range keys {

@@ -17,7 +17,7 @@ import (
 )
 
 // sshd trusts the CA for alice, whom no role covers. No agent runs.
-func TestOurCAOpensNoAccountWithoutAGrant(t *testing.T) {
+func TestOurCACertificateWithoutGrantIsRefusedWhenAgentIsDown(t *testing.T) {
 	const caFile = "/etc/ssh/pim-ssh-ca.pub"
 	h := newLoginHost(t)
 	ca := h.key("ca.pub")
@@ -70,7 +70,7 @@ func usesCA(t testing.TB, ca, shown []byte) bool {
 	return len(out) > 0
 }
 
-func TestCAKeysOfEveryType(t *testing.T) {
+func TestOurCAIsRecognizedForEveryKeyType(t *testing.T) {
 	others := keysOfEveryType(t)
 	for i, ca := range keysOfEveryType(t) {
 		whole := ca.Marshal()

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestSudoWithoutAGrantCountsNoFailure(t *testing.T) {
+func TestSudoWithoutGrantDoesNotCountAsFaillockFailure(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.write("/etc/pam.d/common-auth", "auth requisite pam_faillock.so preauth\nauth sufficient pam_unix.so nodelay\n"+
 		"auth [default=die] pam_faillock.so authfail\n", 0o644)

@@ -12,7 +12,7 @@ import (
 
 // For members of a Unix group by a grant, the module asks the agent in every service that could start a session with
 // the group. For others it does not.
-func TestMembersOfAGrantsGroupNeedTheAgent(t *testing.T) {
+func TestEveryPAMServiceAsksTheAgentAboutMembersOfGrantedGroups(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	for sentence, c := range map[string]struct {

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/pam/module/wire"
 )
 
-func TestModuleUnderSanitizers(t *testing.T) {
+func TestModuleRunsCleanlyUnderSanitizers(t *testing.T) {
 	s := newSandbox(t)
 	module, err := Build(t.TempDir(), Module(), Sanitized)
 	must(t, err)

@@ -22,7 +22,7 @@ func sudoByAlice(st stack) conversation {
 	return conversation{Service: "sudo", User: "alice", RUser: "alice", UID: aliceUID, ConfDir: st.conf, Calls: "A"}
 }
 
-func TestSocketOfAnotherUserIsRefused(t *testing.T) {
+func TestModuleRefusesAnAgentSocketThatRootDoesNotControl(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	for sentence, c := range map[string]struct {
@@ -81,7 +81,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func TestFullBacklogIsRefused(t *testing.T) {
+func TestModuleDeniesWhenAgentSocketBacklogIsFull(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
@@ -173,7 +173,7 @@ func TestSignalsDoNotExtendTheDeadline(t *testing.T) {
 	}
 }
 
-func TestCallerStoppedOverTheDeadlineIsRefused(t *testing.T) {
+func TestCallerSuspendedPastDeadlineIsRefused(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
@@ -206,7 +206,7 @@ func parent(t *testing.T, pid int) int {
 	return ppid
 }
 
-func TestUnreadableStateDirectoryIsEnforced(t *testing.T) {
+func TestUnreadableStateDirectoryCountsAsEnforceMode(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	for sentence, lay := range map[string]func(t *testing.T, st stack) string{
@@ -237,7 +237,7 @@ func TestUnreadableStateDirectoryIsEnforced(t *testing.T) {
 	}
 }
 
-func TestUnknownModuleArgumentRefuses(t *testing.T) {
+func TestModuleDeniesAccessIfGivenAnUnknownArgument(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	st := newStack(s, t, module, nil)
@@ -250,7 +250,7 @@ func TestUnknownModuleArgumentRefuses(t *testing.T) {
 	}
 }
 
-func TestAuthLineWithTheModuleFails(t *testing.T) {
+func TestModuleOnAuthLineNeverAuthenticates(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	s.write("/etc/pam.d/su", "auth sufficient "+module+"\nauth required pam_deny.so\naccount required pam_permit.so\n",

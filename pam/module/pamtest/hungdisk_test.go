@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/module/wire"
 )
 
-func TestWhatTheAgentAllowsDoesNotWaitForAHungStateDirectory(t *testing.T) {
+func TestAllowedLoginDoesNotWaitForHungStateDirectory(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -33,7 +33,7 @@ func TestWhatTheAgentAllowsDoesNotWaitForAHungStateDirectory(t *testing.T) {
 	}
 }
 
-func TestTheAgentsListOfLoginsChangesNoVerdict(t *testing.T) {
+func TestAgentsListOfLoginAccountsDoesNotChangeWhoIsAllowed(t *testing.T) {
 	h := newLoginHost(t)
 	h.principals(t, answering(wire.Answer{Allow: true, Principal: principal}))
 	h.startAgent(t, denying)

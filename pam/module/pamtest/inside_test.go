@@ -48,7 +48,7 @@ func in(cgroup string, args ...string) []string {
 	return append([]string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, cgroup}, args...)
 }
 
-func TestInsideSucceedsOnlyInAGrantsUnit(t *testing.T) {
+func TestProcessCountsAsInsideAGrantOnlyIfItRunsInAGrantsUnit(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	unit := principal + ".service"
@@ -92,9 +92,9 @@ func TestInsideSucceedsOnlyInAGrantsUnit(t *testing.T) {
 	}
 }
 
-// TestInsideKeepsLoginShellsOutOfANewSession uses Debian's stacks as pam-auth-update writes them, with pam_exec instead
-// of pam_systemd.
-func TestInsideKeepsLoginShellsOutOfANewSession(t *testing.T) {
+// TestLoginShellStartedInAGrantsUnitSkipsPAMSystemd uses Debian's stacks as pam-auth-update writes them, with pam_exec
+// instead of pam_systemd.
+func TestLoginShellStartedInAGrantsUnitSkipsPAMSystemd(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce("root", "postgres")
 	s.startAgent(t, allowing)
@@ -134,8 +134,8 @@ func TestInsideKeepsLoginShellsOutOfANewSession(t *testing.T) {
 	}
 }
 
-// TestOneLineKeepsRunuserLoginInside has the line that enforce adds to runuser-l.
-func TestOneLineKeepsRunuserLoginInside(t *testing.T) {
+// TestRunuserLoginInGrantUnitSkipsPAMSystemd has the line that enforce adds to runuser-l.
+func TestRunuserLoginInGrantUnitSkipsPAMSystemd(t *testing.T) {
 	s := newInstalledSandbox(t)
 	const systemd = "-session\toptional\tpam_systemd.so"
 	debians := s.read("/etc/pam.d/runuser-l")

@@ -88,7 +88,7 @@ func call(service, user string, uid int, calls string) conversation {
 	return conversation{Service: service, User: user, UID: uid, Calls: calls}
 }
 
-func TestWhichCallsAskTheAgent(t *testing.T) {
+func TestModuleAsksAgentOnlyForPAMCallsThatNeedGrant(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	grantOnly := []string{"postgres", "root"}
@@ -194,7 +194,7 @@ func TestWhichCallsAskTheAgent(t *testing.T) {
 	}
 }
 
-func TestEveryNameOfUidZeroIsGrantOnly(t *testing.T) {
+func TestEveryAccountWithUIDZeroNeedsAGrantIfRootDoes(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	lines := strings.SplitAfter(passwd, "\n")
@@ -219,7 +219,7 @@ func results(pairs ...string) map[string]string {
 	return m
 }
 
-func TestQuestionsHaveTheRightFields(t *testing.T) {
+func TestModuleSendsExpectedFieldsToAgentForSSHDAndSudo(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	const auth = "publickey ssh-ed25519-cert-v01@openssh.com AAAA"
@@ -255,7 +255,7 @@ func TestQuestionsHaveTheRightFields(t *testing.T) {
 	}
 }
 
-func TestTextShownToThePerson(t *testing.T) {
+func TestUserSeesSanitizedRefusalReasonsAndRemarks(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	for sentence, c := range map[string]struct {
@@ -291,7 +291,7 @@ func frame(body string) []byte {
 // validAnswer is the encoding of a valid answer that allows access.
 var validAnswer = frame("PIM1\x01\x10\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00")
 
-func TestOnlyAWellFormedAllowanceAllows(t *testing.T) {
+func TestOnlyWellFormedAllowAnswerGrantsAccess(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	huge := append(frame("PIM1\x01\x10\x00\x00\x00\x00\x00\x00\x00\x00\x00"), make([]byte, 1<<20)...)
@@ -346,7 +346,7 @@ func delayed(d time.Duration, do script) script {
 	}
 }
 
-func TestCloseSessionNeverWaits(t *testing.T) {
+func TestClosingASessionNeverWaitsForTheAgent(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
@@ -369,7 +369,7 @@ func TestSudoWaitsForARestartingAgent(t *testing.T) {
 	}
 }
 
-func TestAgentThatAnswersTooLateIsRefused(t *testing.T) {
+func TestLateAgentAnswerDeniesAccess(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	for sentence, do := range map[string]script{

@@ -10,7 +10,7 @@ import (
 )
 
 // sshd accepts alice's key in each case, as when it knows her by another spelling. No agent runs.
-func TestModuleAloneKeepsOwnAccountsClosed(t *testing.T) {
+func TestModuleRefusesUnlistedKeysForUsersOwnAccountsWithoutAgent(t *testing.T) {
 	const keys, noted = "/etc/ssh/pim-ssh-own-keys/", "/var/lib/pim-ssh/directory-accounts/alice"
 	h := newLoginHost(t)
 	want := func(what string, code int) {

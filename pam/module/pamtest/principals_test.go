@@ -38,7 +38,7 @@ var builtPrincipals = sync.OnceValues(func() (string, error) {
 
 var sshdArgs = []string{"postgres", "ssh-ed25519-cert-v01@openssh.com", "AAAAIHNz", "AAAAC3Nz"}
 
-func TestPrincipalsPrintsOnePrincipalOrNothing(t *testing.T) {
+func TestPrincipalsHelperPrintsOnePrincipalOrNothing(t *testing.T) {
 	helper, socket := principalsHelper(t)
 	allow := func(p string) script {
 		return answering(wire.Answer{Allow: true, Seconds: 60, Principal: p, Text: "hello"})
@@ -105,7 +105,7 @@ func TestPrincipalsPrintsOnePrincipalOrNothing(t *testing.T) {
 	}
 }
 
-func TestPrincipalsInAHostileProcess(t *testing.T) {
+func TestPrincipalsHelperFailsSafelyWithBadDescriptorsOrEnvironment(t *testing.T) {
 	helper, socket := principalsHelper(t)
 	listen(t, socket, answering(wire.Answer{Allow: true, Principal: principal}))
 	for sentence, c := range map[string]struct {

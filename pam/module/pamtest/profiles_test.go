@@ -61,7 +61,7 @@ func (s *sandbox) lines(file string) []string {
 var commonStacks = []string{"common-account", "common-auth", "common-password", "common-session",
 	"common-session-noninteractive"}
 
-func TestProfilesGiveTheseStacks(t *testing.T) {
+func TestPAMProfilesProduceGoldenStacks(t *testing.T) {
 	s := newSandbox(t)
 	s.install(t, nil)
 	for _, name := range commonStacks {
@@ -80,7 +80,7 @@ func TestProfilesGiveTheseStacks(t *testing.T) {
 	}
 }
 
-func TestRemovedProfilesRestoreTheStacks(t *testing.T) {
+func TestRemovingOurPAMProfilesRestoresTheOriginalStacks(t *testing.T) {
 	s := newSandbox(t)
 	before := map[string]string{}
 	for _, name := range commonStacks {
@@ -95,7 +95,7 @@ func TestRemovedProfilesRestoreTheStacks(t *testing.T) {
 	}
 }
 
-func TestProfilesKeepTheirPlaceAmongOthers(t *testing.T) {
+func TestPAMProfilesKeepTheirOrderAmongOtherProfiles(t *testing.T) {
 	s := newSandbox(t)
 	others := map[string]string{}
 	for name, priority := range map[string]string{"aaa": "0", "mkhomedir": "0", "sss": "128", "systemd-homed": "0",

@@ -56,7 +56,7 @@ func agentThatMovesCaller(t testing.TB, where, runAs string) script {
 
 // The allowance in the account phase is valid for one session only. For any other the module asks in open_session,
 // which refuses here.
-func TestAccountAllowanceIsValidOnlyForItsSession(t *testing.T) {
+func TestAccountPhaseApprovalIsValidOnlyForItsSession(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	const asked, begun = "A sudo, O sudo", "A sudo, B "
@@ -111,7 +111,7 @@ func TestAccountAllowanceIsValidOnlyForItsSession(t *testing.T) {
 }
 
 // The process must be in the session in every cgroup hierarchy of systemd, because the session is ended in one of them.
-func TestSessionMustBeTheSameInAllHierarchies(t *testing.T) {
+func TestProcessMustBeInTheSameSessionInEveryCgroupHierarchy(t *testing.T) {
 	const other = "/sys/fs/cgroup/systemd"
 	if _, err := os.Stat(other + "/cgroup.procs"); err != nil {
 		t.Logf("this machine has one hierarchy: %v", err)
@@ -151,7 +151,7 @@ func TestSessionMustBeTheSameInAllHierarchies(t *testing.T) {
 	}
 }
 
-func TestOnlySudoUsesTheLastAccountAllowance(t *testing.T) {
+func TestOnlySudoReusesTheAgentsEarlierAnswerWhenItOpensASession(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	place := agentThatClaimsSession(session, "root postgres alice")
@@ -224,7 +224,7 @@ func TestOnlySudoUsesTheLastAccountAllowance(t *testing.T) {
 }
 
 // If the agent is gone by open_session, the module refuses. If it runs but does not read, nobody waits.
-func TestAgentThatDiesBeforeOpenSessionRefuses(t *testing.T) {
+func TestSessionIsRefusedIfAgentDiesBeforeOpenSession(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	for sentence, c := range map[string]struct {
@@ -282,7 +282,7 @@ func TestAgentThatStopsReadingDelaysNobody(t *testing.T) {
 
 // The stored connection uses none of the descriptors 0, 1 and 2, is closed in commands of sudo and at the end of PAM,
 // and a descriptor that reuses its number is neither written to nor closed.
-func TestStoredConnectionIsPrivate(t *testing.T) {
+func TestStoredAgentConnectionIsNotLeakedOrMixedWithOtherFiles(t *testing.T) {
 	s := newSandbox(t)
 	module := buildModule(t)
 	for sentence, c := range map[string]struct {
@@ -315,7 +315,7 @@ func TestStoredConnectionIsPrivate(t *testing.T) {
 
 // Real sudo in every form that opens a session: it reports the session on the connection of the account phase, the
 // command does not inherit that connection, and it closes when sudo ends. Forms without a session send nothing.
-func TestSudoReportsItsSessionOnTheSameConnection(t *testing.T) {
+func TestSudoUsesOneConnectionToTheAgentForItsWholeSession(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce("postgres", "root")
 	where := cgroup(t, session)

@@ -50,7 +50,7 @@ func TestOnlyCallersThatNeedAGrantWaitForASlowAgent(t *testing.T) {
 	}
 }
 
-func TestSSHDWaitsForASlowAgentOnlyForAGrantOnlyAccount(t *testing.T) {
+func TestSSHDWaitsForASlowAgentOnlyIfTheAccountNeedsAGrant(t *testing.T) {
 	h := newLoginHost(t)
 	h.startAgent(t, allowing)
 	h.principals(t, delayed(stall, answering(wire.Answer{Allow: true, Principal: principal})))

@@ -121,7 +121,7 @@ func (h loginHost) loginAndRun(account, command string) outcome {
 	return h.ssh([]string{"-T"}, account, command)
 }
 
-func TestOnlyOpenSessionHasTheCertificate(t *testing.T) {
+func TestCertificateIsAvailableOnlyInOpenSessionPhase(t *testing.T) {
 	h := newLoginHost(t)
 	h.principals(t, answering(wire.Answer{Allow: true, Principal: principal}))
 	p := h.startAgent(t, allowing)
@@ -155,9 +155,9 @@ func TestOnlyOpenSessionHasTheCertificate(t *testing.T) {
 	}
 }
 
-// TestTheAskingSshdIsAnAncestorOfTheSession shows why it is enough to move the asking process into a cgroup: everything
-// that the login starts follows.
-func TestTheAskingSshdIsAnAncestorOfTheSession(t *testing.T) {
+// TestSSHDProcessThatAsksAgentIsAncestorOfSession shows why it is enough to move the asking process into a cgroup:
+// everything that the login starts follows.
+func TestSSHDProcessThatAsksAgentIsAncestorOfSession(t *testing.T) {
 	h := newLoginHost(t)
 	h.principals(t, answering(wire.Answer{Allow: true, Principal: principal}))
 	p := h.startAgent(t, allowing)
@@ -167,7 +167,7 @@ func TestTheAskingSshdIsAnAncestorOfTheSession(t *testing.T) {
 	}
 }
 
-func TestExitInOpenSessionRefusesTheConnection(t *testing.T) {
+func TestSSHConnectionIsClosedIfTheAgentRefusesToOpenItsSession(t *testing.T) {
 	h := newLoginHost(t)
 	h.principals(t, answering(wire.Answer{Allow: true, Principal: principal}))
 	onlyAccount := func(c *net.UnixConn, q wire.Question) {
@@ -232,7 +232,7 @@ func startGreeter(t testing.TB) string {
 	return l.Addr().String()
 }
 
-func TestOnlyGrantOnlyLoginsNeedAnAllowance(t *testing.T) {
+func TestFailingAgentBlocksOnlyLoginsToAccountsThatNeedAGrant(t *testing.T) {
 	h := newLoginHost(t)
 	h.principals(t, answering(wire.Answer{Allow: true, Principal: principal}))
 	for sentence, start := range map[string]func(t *testing.T){

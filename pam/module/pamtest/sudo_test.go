@@ -64,7 +64,7 @@ func (s *sandbox) startAgent(t testing.TB, do script) *fakeAgent {
 	return listen(t, s.path("/run/pim-ssh/pam.sock"), do)
 }
 
-func TestSudoNamesCallerInAccountAndTargetInOpenSession(t *testing.T) {
+func TestSudoTellsTheAgentItsCallerFirstAndItsTargetAccountLater(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce()
 	p := s.startAgent(t, allowing)
@@ -99,9 +99,9 @@ func TestSudoNamesCallerInAccountAndTargetInOpenSession(t *testing.T) {
 // ancestors is a shell script that prints its own pid and those of all its ancestors.
 const ancestors = `p=$$; while [ "$p" -gt 0 ]; do echo $p; while read k v; do [ "$k" != PPid: ] || p=$v; done </proc/$p/status; done`
 
-// TestTheAskingSudoIsAnAncestorOfTheCommand shows why it is enough to move the asking process into a cgroup: the
+// TestSudoProcessThatAsksAgentIsAncestorOfCommand shows why it is enough to move the asking process into a cgroup: the
 // command follows, with or without a pty of sudo's.
-func TestTheAskingSudoIsAnAncestorOfTheCommand(t *testing.T) {
+func TestSudoProcessThatAsksAgentIsAncestorOfCommand(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce("root")
 	sudoers := s.read("/etc/sudoers")
@@ -115,7 +115,7 @@ func TestTheAskingSudoIsAnAncestorOfTheCommand(t *testing.T) {
 	}
 }
 
-func TestEveryFormOfSudoIsRefused(t *testing.T) {
+func TestEveryFormOfSudoIsRefusedWithoutGrant(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce("postgres", "root")
 	for sentence, args := range map[string]string{
@@ -155,7 +155,7 @@ func TestEveryFormOfSudoIsRefused(t *testing.T) {
 	}
 }
 
-func TestSudoWithoutARuleNeverCallsAccount(t *testing.T) {
+func TestSudoWithoutSudoersRuleNeverAsksAgent(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce()
 	p := s.startAgent(t, allowing)
@@ -168,7 +168,7 @@ func TestSudoWithoutARuleNeverCallsAccount(t *testing.T) {
 	}
 }
 
-func TestCachedTicketDoesNotSkipAccount(t *testing.T) {
+func TestCachedSudoTicketDoesNotSkipGrantCheck(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce()
 	s.write("/etc/sudoers", "Defaults !fqdn, !lecture, timestamp_type=global\nalice ALL=(ALL:ALL) ALL\n", 0o440)
@@ -185,7 +185,7 @@ func TestCachedTicketDoesNotSkipAccount(t *testing.T) {
 	}
 }
 
-func TestExpiredPasswordDoesNotPass(t *testing.T) {
+func TestExpiredPasswordDoesNotBypassGrantCheck(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce()
 	p := s.startAgent(t, denying)
@@ -224,7 +224,7 @@ func TestRefusedSessionStopsSudo(t *testing.T) {
 }
 
 // With an empty account stack libpam uses the service `other`. Without that it denies.
-func TestEmptyAccountStackFollowsOtherAndMissingModuleDenies(t *testing.T) {
+func TestPAMFallsBackToItsDefaultServiceIfSudosAccountStackIsEmpty(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce()
 	const rest = "auth required pam_permit.so\nsession required pam_permit.so\n"
@@ -306,7 +306,7 @@ func TestSudoNeverHangs(t *testing.T) {
 	}
 }
 
-func TestSuToAGrantOnlyAccountIsRefused(t *testing.T) {
+func TestSuIsRefusedIfTheTargetAccountNeedsAGrant(t *testing.T) {
 	s := newInstalledSandbox(t)
 	s.enforce("postgres", "root")
 	p := s.startAgent(t, denying)

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-func TestACommandLineIsOneLineAndOneCommand(t *testing.T) {
+func TestCommandLineIsQuotedAsOneUnambiguousLine(t *testing.T) {
 	for want, words := range map[string][]string{
 		"/usr/bin/systemctl restart postgresql":   {"/usr/bin/systemctl", "restart", "postgresql"},
 		"/usr/bin/systemctl 'restart postgresql'": {"/usr/bin/systemctl", "restart postgresql"},

@@ -49,7 +49,7 @@ func questions(t testing.TB) []row {
 	return append(vectors(t, "questions.tsv"), vectors(t, "asks.tsv")...)
 }
 
-func TestQuestionVectors(t *testing.T) {
+func TestEncodingOfQueriesToTheAgentMatchesTestVectors(t *testing.T) {
 	for _, v := range questions(t) {
 		t.Run(v.sentence, func(t *testing.T) {
 			q, err := decodeQuestion(v.bytes)
@@ -76,7 +76,7 @@ func TestQuestionVectors(t *testing.T) {
 	}
 }
 
-func TestAnswerVectors(t *testing.T) {
+func TestAnswerEncodingMatchesTestVectors(t *testing.T) {
 	for _, v := range vectors(t, "answers.tsv") {
 		t.Run(v.sentence, func(t *testing.T) {
 			a, err := ReadAnswer(iotest.OneByteReader(bytes.NewReader(v.bytes)))
@@ -102,7 +102,7 @@ func TestAnswerVectors(t *testing.T) {
 	}
 }
 
-func TestTheZeroAnswerDenies(t *testing.T) {
+func TestAnswerWithNoFieldsSetDeniesAccess(t *testing.T) {
 	b, err := encodeAnswer(Answer{})
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestTheZeroAnswerDenies(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeWritten(t *testing.T) {
+func TestQueryWithANULByteOrAnOversizedFieldCannotBeEncoded(t *testing.T) {
 	questions := map[string]struct {
 		q    Question
 		want error
@@ -136,7 +136,7 @@ func TestWhatCannotBeWritten(t *testing.T) {
 	}
 }
 
-func TestAnAllowanceTooLongToSendBecomesADenial(t *testing.T) {
+func TestOversizedAllowAnswerIsSentAsDenial(t *testing.T) {
 	var b bytes.Buffer
 	err := WriteAnswer(&b, Answer{Allow: true, Seconds: 9, Text: strings.Repeat("x", MaxAnswer)})
 	if !errors.Is(err, errSize) {
@@ -147,7 +147,7 @@ func TestAnAllowanceTooLongToSendBecomesADenial(t *testing.T) {
 	}
 }
 
-func TestAnAllowanceWithANULBecomesADenial(t *testing.T) {
+func TestAllowAnswerWithNULIsSentAsDenial(t *testing.T) {
 	var b bytes.Buffer
 	err := WriteAnswer(&b, Answer{Allow: true, Principal: "\x00"})
 	if a, bad := ReadAnswer(&b); !errors.Is(err, errNUL) || bad != nil || a != (Answer{}) {
@@ -178,7 +178,7 @@ func TestFailedWriteIsAnError(t *testing.T) {
 	}
 }
 
-func TestReadQuestionTakesOneQuestionAndNoMore(t *testing.T) {
+func TestReadingAQueryConsumesExactlyOneMessage(t *testing.T) {
 	var b bytes.Buffer
 	first := &Account{User: "alice"}
 	second := &Account{User: "mallory"}
@@ -199,7 +199,7 @@ func TestReadQuestionTakesOneQuestionAndNoMore(t *testing.T) {
 	}
 }
 
-func TestReadQuestionRefusesBeforeItReads(t *testing.T) {
+func TestOversizedQueryIsRejectedBeforeItsBodyIsRead(t *testing.T) {
 	r := io.MultiReader(strings.NewReader("\xff\xff\xff\xff"), iotest.ErrReader(errors.New("was read on")))
 	if _, err := ReadQuestion(r); !errors.Is(err, errSize) {
 		t.Errorf("got %v, want %v", err, errSize)

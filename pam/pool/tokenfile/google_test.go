@@ -16,7 +16,7 @@ import (
 
 // Google signs the tokens of users and of instances as one issuer. The claims that it must send for users, such as hd,
 // are missing from an instance's token.
-func TestUsersAndAPoolShareOneIssuer(t *testing.T) {
+func TestUsersAndPoolCanShareGoogleAsIdentityProvider(t *testing.T) {
 	google := brokertest.NewProvider(t, "cloud")
 	p := brokertest.NewWithPools(t, func(doc *policy.Document) {
 		entry := google.Issuer()

@@ -44,7 +44,7 @@ func newToken(p *brokertest.Pools, pool statement.PoolName, instance string, ran
 	return r.ByKey("app-1", key)
 }
 
-func TestNoTokenHasAPredictableKeyNonceOrSalt(t *testing.T) {
+func TestTokenCreationFailsIfRandomSourceFails(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	for pool, reads := range map[statement.PoolName]int{"app": 2, "web": 3} {
 		for failAt := 1; failAt <= reads; failAt++ {

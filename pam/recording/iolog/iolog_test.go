@@ -39,7 +39,7 @@ func readAll(r *Reader) (events []recording.Event, err error) {
 	}
 }
 
-func TestReadsWhatSudoWrites(t *testing.T) {
+func TestReaderParsesIOLogWrittenByRealSudo(t *testing.T) {
 	dir := t.TempDir()
 	appendTo(t, dir, "sudoers", "Defaults !fqdn, !syslog, !pam_session, !pam_acct_mgmt, log_input, log_output, !compress_io, "+
 		"iolog_dir="+dir+", iolog_file=log\nroot ALL=(ALL) ALL\n")
@@ -66,7 +66,7 @@ func TestReadsWhatSudoWrites(t *testing.T) {
 	}
 }
 
-func TestFollowsAGrowingLogWithoutKeystrokes(t *testing.T) {
+func TestReaderFollowsGrowingLogAndOmitsKeystrokes(t *testing.T) {
 	dir := t.TempDir()
 	r := NewReader(dir)
 	defer r.Close()

@@ -114,7 +114,7 @@ func TestRestartOfTheAgentLosesAndRepeatsNothing(t *testing.T) {
 	check(t, <-closed)
 }
 
-func TestFloodLeavesAGapAndHidesNeitherItsEndNorTheInput(t *testing.T) {
+func TestOutputFloodLeavesGapButKeepsInputAndFinalOutput(t *testing.T) {
 	s, r, _ := listen(t, false).start(t)
 	const flood = 100 << 20
 	s.Add(recording.KindOutput, make([]byte, budgetBurst))
@@ -133,7 +133,7 @@ func TestFloodLeavesAGapAndHidesNeitherItsEndNorTheInput(t *testing.T) {
 	}
 }
 
-func TestStalledAgentCausesAGapAndNoWait(t *testing.T) {
+func TestStalledAgentCausesRecordingGapWithoutBlockingSession(t *testing.T) {
 	s, r, _ := listen(t, false).start(t)
 	const events = 2 * Burst / queueExtra // too many for the queue, and well within the budget
 	for range events {
@@ -162,7 +162,7 @@ func TestStalledAgentCausesAGapAndNoWait(t *testing.T) {
 	}
 }
 
-func TestRequiredTerminalLosesNothing(t *testing.T) {
+func TestRequiredRecordingDropsNoTerminalOutput(t *testing.T) {
 	s, r, _ := listen(t, true).start(t)
 	const size = budgetBurst + budgetRate/2
 	go func() {
@@ -174,7 +174,7 @@ func TestRequiredTerminalLosesNothing(t *testing.T) {
 	}
 }
 
-func TestRequiredRecordingFailsWithoutAnAgentThatTakesIt(t *testing.T) {
+func TestRequiredRecordingFailsIfAgentStallsDiesOrRefuses(t *testing.T) {
 	for name, c := range map[string]struct {
 		trouble func(*Sender, *Receiver, net.Conn)
 		want    string
@@ -211,7 +211,7 @@ func TestRequiredRecordingSurvivesAFrozenMachine(t *testing.T) {
 	check(t, s.Err())
 }
 
-func TestOnlyRequiredRecordingNeedsAnAnswerToStart(t *testing.T) {
+func TestOnlyRequiredRecordingNeedsAgentAnswerToStart(t *testing.T) {
 	o := listen(t, false).options
 	s, err := Start(o)
 	check(t, err)
@@ -223,7 +223,7 @@ func TestOnlyRequiredRecordingNeedsAnAnswerToStart(t *testing.T) {
 	}
 }
 
-func TestRecorderWaitsItsTurnInAFullBacklog(t *testing.T) {
+func TestRecorderWaitsToConnectWhileTheAgentsSocketBacklogIsFull(t *testing.T) {
 	l := listen(t, false)
 	raw, err := l.Listener.(*net.UnixListener).SyscallConn()
 	check(t, err)
@@ -276,7 +276,7 @@ func FuzzReceive(f *testing.F) {
 	})
 }
 
-func TestAFailedRecordingKeepsToItsBudget(t *testing.T) {
+func TestFailedRecordingKeepsBoundedBuffer(t *testing.T) {
 	s, r, _ := listen(t, true).start(t)
 	check(t, r.Stop("the spool is full"))
 	<-s.Failed()

@@ -20,7 +20,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestWriteAllWaitsForANonblockingPipeAndReportsAClosedOne(t *testing.T) {
+func TestWritingToANonblockingPipeWaitsUntilEverythingIsWritten(t *testing.T) {
 	p, err := newPipe()
 	must(t, err)
 	defer release(p.write)
@@ -46,7 +46,7 @@ func TestWriteAllWaitsForANonblockingPipeAndReportsAClosedOne(t *testing.T) {
 	}
 }
 
-func TestNothingIsCreatedWithoutFreeDescriptors(t *testing.T) {
+func TestCreatingPipesFailsWithAnErrorIfFileDescriptorsRunOut(t *testing.T) {
 	var limit unix.Rlimit
 	must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &limit))
 	must(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Max: limit.Max}))
@@ -60,7 +60,7 @@ func TestNothingIsCreatedWithoutFreeDescriptors(t *testing.T) {
 	}
 }
 
-func TestReleasedStandardDescriptorsKeepTheirNumbers(t *testing.T) {
+func TestStdinAndStdoutStayValidDescriptorsAfterTheRecorderReleasesThem(t *testing.T) {
 	if !mounttest.InNamespace(t) { // for a process of its own
 		return
 	}

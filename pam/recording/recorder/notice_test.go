@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOnlyPeopleAreToldOfASudoRecording(t *testing.T) {
+func TestSudoRecordingNoticeIsSkippedForNonInteractiveSudo(t *testing.T) {
 	for line, want := range map[string]bool{
 		"sudo -H -S -n -u root /bin/sh -c true": true,
 		"sudo -u postgres -Hn id":               true,

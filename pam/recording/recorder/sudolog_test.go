@@ -15,7 +15,7 @@ import (
 )
 
 // The caller of sudo chooses its standard descriptors, and can pass in files from another mount namespace.
-func TestOnlySudosOwnLogIsTaken(t *testing.T) {
+func TestRecorderReadsOnlySudosOwnIOLogFiles(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}

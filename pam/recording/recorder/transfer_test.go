@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestOnlyTheSystemsServersAreTransfers(t *testing.T) {
+func TestOnlySystemScpSftpRsyncAndGitCommandsCountAsTransfers(t *testing.T) {
 	for want, commands := range map[string][]string{
 		"scp":   {`scp -t /tmp`, `scp -v -r -p -f -- -odd\ name`, `/usr/bin/scp -pf "a b" '$(c)' $HOME/* ~/{d,e}`},
 		"sftp":  {`internal-sftp`, `internal-sftp -f AUTH -lINFO -R`, `/usr/lib/openssh/sftp-server `, `sudo /usr/lib/openssh/sftp-server`},
@@ -48,7 +48,7 @@ func FuzzSplitWords(f *testing.F) {
 	})
 }
 
-func TestLinesAreFoundAcrossReads(t *testing.T) {
+func TestLinesThatSpanSeveralReadsAreReassembled(t *testing.T) {
 	var lines []string
 	take := byLines("\r\n", func(line []byte) { lines = append(lines, string(line)) })
 	long := strings.Repeat("x", bufferSize)

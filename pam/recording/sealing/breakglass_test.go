@@ -36,7 +36,7 @@ func addTo(dir, name, text string) {
 
 func (h *host) closeLog(dir string) { h.check(os.Chmod(filepath.Join(dir, "timing"), 0o400)) }
 
-func TestBreakglassIsShippedWhileItRunsAndAfterARestart(t *testing.T) {
+func TestBreakglassRecordingIsUploadedLiveAndResumesAfterRestart(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn).start()
 	dir := writeLog(t, "one ")
@@ -78,7 +78,7 @@ func TestOverlappingBreakglassSessionsEachHaveTheRecording(t *testing.T) {
 	}
 }
 
-func TestBreakglassWaitsForRoomAndHasNoGap(t *testing.T) {
+func TestBreakglassRecordingWaitsForSpoolSpaceWithoutGap(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
 	h.limits.spool = 2 << 20
@@ -93,7 +93,7 @@ func TestBreakglassWaitsForRoomAndHasNoGap(t *testing.T) {
 	h.want(much+"[end]", 0)
 }
 
-func TestThreatAChangedLogOfBreakglassShows(t *testing.T) {
+func TestThreat_TamperedBreakglassLogIsFlaggedInRecording(t *testing.T) {
 	const cut, gone = "sudo's log on the host was truncated or changed", "sudo's log was removed from the host"
 	for sentence, c := range map[string]struct {
 		change func(dir string) error

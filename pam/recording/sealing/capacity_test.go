@@ -37,7 +37,7 @@ func (h *host) onOwnDisk(size string) (leave func(free int64)) {
 	}
 }
 
-func TestAFullDiskIsAGapAndRecordingGoesOn(t *testing.T) {
+func TestFullDiskLeavesGapAndRecordingContinues(t *testing.T) {
 	for sentence, free := range map[string]int64{"nearly": 1 << 20, "to the last block": 0} {
 		t.Run(sentence, func(t *testing.T) {
 			t.Parallel()
@@ -68,7 +68,7 @@ func TestAFullDiskIsAGapAndRecordingGoesOn(t *testing.T) {
 	}
 }
 
-func TestARunOnAFullDiskIsAnchoredWithoutPieces(t *testing.T) {
+func TestCommandRunOnAFullDiskIsLoggedWithAnEmptyRecording(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
 	leave := h.onOwnDisk("8m")
@@ -82,7 +82,7 @@ func TestARunOnAFullDiskIsAnchoredWithoutPieces(t *testing.T) {
 	}
 }
 
-func TestAFullSpoolIsAGapForOneGrantOnly(t *testing.T) {
+func TestGrantThatFillsTheSpoolCausesAGapOnlyInItsOwnRecording(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
 	h.limits.spool = 1 << 20
@@ -125,7 +125,7 @@ func TestAFullSpoolIsAGapForOneGrantOnly(t *testing.T) {
 	}
 }
 
-func TestARequiredSessionEndsWhenNothingFits(t *testing.T) {
+func TestSessionWithRequiredRecordingEndsWhenDiskIsFull(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordRequired)
 	leave := h.onOwnDisk("8m")
@@ -146,7 +146,7 @@ func TestARequiredSessionEndsWhenNothingFits(t *testing.T) {
 	h.wantPlayed(h.play()[0], fmt.Sprintf("before[gap 5: %s][end it cannot be recorded: %[1]s]", errDiskFull), 1)
 }
 
-func TestTheLargestEventsFitIntoPieces(t *testing.T) {
+func TestLargestEventsFitIntoChunks(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	conn := r.hello(strings.Repeat("<\xff", 8<<10))
 	largest := recording.Event{Kind: recording.KindOutput, Data: []byte(strings.Repeat("x", recording.MaxData))}

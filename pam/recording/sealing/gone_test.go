@@ -19,7 +19,7 @@ import (
 
 func endedBy(why error) string { return fmt.Sprintf("[gap 0: %v][end %[1]v]", why) }
 
-func TestThreatAKilledRecorderIsAGapAndEndsARequiredSession(t *testing.T) {
+func TestThreat_KilledRecorderLeavesGapAndEndsSessionIfRequired(t *testing.T) {
 	for _, mode := range []policy.Record{policy.RecordOn, policy.RecordRequired} {
 		t.Run(string(mode), func(t *testing.T) {
 			h, r := recordingHost(t, mode)
@@ -36,7 +36,7 @@ func TestThreatAKilledRecorderIsAGapAndEndsARequiredSession(t *testing.T) {
 	}
 }
 
-func TestARevocationLeavesNoGap(t *testing.T) {
+func TestRevocationEndsRecordingWithoutGap(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordRequired)
 	h.print(r.record("sh"), "working")
 	ended := watch.EndedFrame{Request: h.grants[0].Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}
@@ -45,7 +45,7 @@ func TestARevocationLeavesNoGap(t *testing.T) {
 	h.want("working[end its grant ended]", 0)
 }
 
-func TestThreatALoginPastTheRecorderShowsAndEndsIfRequired(t *testing.T) {
+func TestThreat_LoginBypassingRecorderIsReportedAndEndedIfRequired(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordRequired)
 	h.withSession(r.Session, func(e *session) {
 		e.awaitedBy = 0
@@ -62,7 +62,7 @@ func TestThreatALoginPastTheRecorderShowsAndEndsIfRequired(t *testing.T) {
 	h.waitFor("the session ends", r.sudo.IsDead)
 }
 
-func TestALoginWhoseRecorderCannotStartIsMarkedOnce(t *testing.T) {
+func TestLoginWhoseRecorderCannotStartIsReportedUnrecordedOnce(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	h.withSession(r.Session, func(e *session) {
 		e.awaitedBy = 0

@@ -81,7 +81,7 @@ func loginHost(t *testing.T, mode policy.Record) (*host, run) {
 	return h, h.login(h.grant("alice"), "postgres")
 }
 
-func TestThreatAProcessThatOutlivesItsRecorderIsAGap(t *testing.T) {
+func TestThreat_ProcessThatOutlivesItsRecorderIsReportedAsGap(t *testing.T) {
 	t.Parallel()
 	for service, begin := range map[string]func(*testing.T, policy.Record) (*host, *run){
 		"sudo": recordingHost,
@@ -123,7 +123,7 @@ func TestThreatAProcessThatOutlivesItsRecorderIsAGap(t *testing.T) {
 	}
 }
 
-func TestProcessesHaveAMomentToExitAfterTheirRecorder(t *testing.T) {
+func TestProcessesGetGracePeriodToExitAfterTheirRecorder(t *testing.T) {
 	t.Parallel()
 	for name, background := range map[string]string{"a job": job, "a terminal": terminal} {
 		t.Run(name, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestProcessesHaveAMomentToExitAfterTheirRecorder(t *testing.T) {
 	}
 }
 
-func TestCommandsOfOneConnectionAnswerOnlyForTheirOwnProcesses(t *testing.T) {
+func TestLeftoverProcessesAreAttributedToCommandThatStartedThem(t *testing.T) {
 	h, login := loginHost(t, policy.RecordRequired)
 	short := login
 	attached := login
@@ -174,7 +174,7 @@ func TestCommandsOfOneConnectionAnswerOnlyForTheirOwnProcesses(t *testing.T) {
 	h.waitFor("the session ends", login.sudo.IsDead)
 }
 
-func TestThreatATerminalThatAppearsLaterEndsARequiredSession(t *testing.T) {
+func TestThreat_UnrecordedTerminalOpenedLaterEndsASessionThatMustBeRecorded(t *testing.T) {
 	t.Parallel()
 	for name, meanwhile := range map[string]func(*host){
 		"the agent keeps looking": func(*host) {},
@@ -195,7 +195,7 @@ func TestThreatATerminalThatAppearsLaterEndsARequiredSession(t *testing.T) {
 	}
 }
 
-func TestTheNextAgentReportsWhatOutlivedARecorder(t *testing.T) {
+func TestRestartedAgentReportsProcessesThatOutlivedRecorder(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	sender := r.record("sh")
 	r.leave(job)

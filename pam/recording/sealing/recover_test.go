@@ -43,7 +43,7 @@ func (h *host) awaitRecorder(events uint64) {
 	})
 }
 
-func TestAnAgentThatIsKilledAtAnyStepLosesNothing(t *testing.T) {
+func TestAgentKilledAtAnyStepLosesNoRecordedOutput(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordRequired)
 	steps := []func(){
 		func() {}, // the events are in memory
@@ -81,7 +81,7 @@ func TestAnAgentThatIsKilledAtAnyStepLosesNothing(t *testing.T) {
 	}
 }
 
-func TestAnAgentThatStopsSealsWhatItHas(t *testing.T) {
+func TestStoppingAgentSavesBufferedRecording(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	h.print(r.record("sh"), "typed")
 	h.stop()
@@ -89,7 +89,7 @@ func TestAnAgentThatStopsSealsWhatItHas(t *testing.T) {
 	h.start().want("typed"+endedBy(errGoneMeanwhile), 1)
 }
 
-func TestAfterAPowerLossTheRecordingEndsBehindWhatWasSynced(t *testing.T) {
+func TestRecordingEndsAtLastSyncedDataAfterPowerLoss(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		damage func(line []byte) []byte
 		want   string
@@ -122,7 +122,7 @@ func TestAfterAPowerLossTheRecordingEndsBehindWhatWasSynced(t *testing.T) {
 	}
 }
 
-func TestADamagedCheckpointEndsRecordingsWithoutAnotherPiece(t *testing.T) {
+func TestRecordingsEndWithWhatWasSavedIfTheirStateFileIsDamaged(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	h.cutOff()
 	h.print(r.record("sh"), "one")
@@ -134,7 +134,7 @@ func TestADamagedCheckpointEndsRecordingsWithoutAnotherPiece(t *testing.T) {
 	h.start().want("one", 1)
 }
 
-func TestPiecesOfAnEarlierEnrolmentStayOnTheHostAndShow(t *testing.T) {
+func TestChunksFromEarlierEnrolmentStayOnHostAndAreReported(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	h.cutOff()
 	sender := r.record("sh")

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/protocol/recording"
 )
 
-func TestAPlaybookCostsOnePieceAndOneReportForEachRun(t *testing.T) {
+func TestEachShortSudoCommandProducesOnlyOneChunkAndOneReport(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
 	h.onOwnDisk("64m") // in memory: the outbox syncs each report

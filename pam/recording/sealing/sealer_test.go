@@ -35,7 +35,7 @@ func recordingHost(t *testing.T, mode policy.Record) (*host, *run) {
 	return h, h.sudo("alice")
 }
 
-func TestWhatIsTypedReachesTheBrokersWhileTheSessionRuns(t *testing.T) {
+func TestRecordingReachesBrokersWhileSessionRuns(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
 	h.runs = true
@@ -51,7 +51,7 @@ func TestWhatIsTypedReachesTheBrokersWhileTheSessionRuns(t *testing.T) {
 	h.end(sender)
 }
 
-func TestALongRecordingIsAnchoredEarlyThenRarely(t *testing.T) {
+func TestHashOfALongRecordingIsLoggedSoonAfterItStartsAndThenRarely(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	sender := r.record("psql")
 	for range 70 { // 140 s
@@ -85,7 +85,7 @@ func TestTheSpoolHoldsNoPlainText(t *testing.T) {
 	}
 }
 
-func TestARecorderMayBeQuickerThanSudo(t *testing.T) {
+func TestRecorderMayFinishBeforeSudoOpensItsSession(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn).start()
 	h.grant("alice")
@@ -100,7 +100,7 @@ func TestARecorderMayBeQuickerThanSudo(t *testing.T) {
 	}
 }
 
-func TestASudoRunWithoutARecorderIsAnchoredWithoutPieces(t *testing.T) {
+func TestSudoCommandWithoutRecorderIsLoggedAsUnrecorded(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	h.time.Pass(recorderWait)
 	if report := h.want("", 1).anchor(); report.Why != "no recorder started" || report.Session != r.Name() {
@@ -108,7 +108,7 @@ func TestASudoRunWithoutARecorderIsAnchoredWithoutPieces(t *testing.T) {
 	}
 }
 
-func TestASessionThatRanBeforeTheRevisionIsAnchoredWithoutPieces(t *testing.T) {
+func TestSessionStartedBeforeRecordingWasEnabledIsLoggedAsUnrecorded(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordNone).start()
 	h.grant("alice")
@@ -132,7 +132,7 @@ func setRecord(mode policy.Record, to *policy.Recordings) func(*policy.Document)
 	}
 }
 
-func TestARecordingKeepsItsGrantUnderAnExtension(t *testing.T) {
+func TestRecordingKeepsOriginalGrantIDAfterExtension(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn).start()
 	first := h.grant("alice")
@@ -153,7 +153,7 @@ func TestARecordingKeepsItsGrantUnderAnExtension(t *testing.T) {
 	}
 }
 
-func TestARevisionChangesTheRecipientsOfTheNextPiece(t *testing.T) {
+func TestPolicyRevisionChangesEncryptionRecipientsOfNextChunk(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordRequired)
 	gwen := must(signtest.NewAgeIdentity())
 	sender := r.record("sh")
@@ -170,7 +170,7 @@ func TestARevisionChangesTheRecipientsOfTheNextPiece(t *testing.T) {
 	}
 }
 
-func TestARevisionWithoutRecordingsEndsTheRecordingAndNotTheSession(t *testing.T) {
+func TestDisablingRecordingInPolicyEndsRecordingButNotSession(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordRequired)
 	sender := r.record("sh")
 	h.print(sender, "recorded")
@@ -192,7 +192,7 @@ func TestARevisionWithoutRecordingsEndsTheRecordingAndNotTheSession(t *testing.T
 	}
 }
 
-func TestAnchorsWaitForBrokersThatTakeThem(t *testing.T) {
+func TestRecordingHashesAreNotSentUntilBrokersSupportThem(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
 	h.rules = feature.RecordingHashes - 1
@@ -230,7 +230,7 @@ func TestAHostThatRecordsNothingSetsNoTimerAndWritesNothing(t *testing.T) {
 	}
 }
 
-func TestAQuietSessionNeedsNoTicks(t *testing.T) {
+func TestIdleRecordedSessionNeedsNoTimerTicks(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	sender := r.record("sleep")
 	h.waitFor("no tick is wanted", func() bool { return !h.step() && h.spooled.used() == 0 && len(h.segments()) == 0 })
@@ -282,7 +282,7 @@ func TestARecordingOfSudoBelongsToTheGrantThatAllowedIt(t *testing.T) {
 }
 
 // A slow disk can hold the sealer up for longer than a recorder that is not required waits for it.
-func TestAShortCommandIsRecordedWhileTheSealerIsBusy(t *testing.T) {
+func TestShortCommandIsRecordedEvenWhileTheAgentIsBusy(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	h.mu.Lock()
 	sender := must(protocol.Start(protocol.Options{Socket: r.socket, Sudo: true}))

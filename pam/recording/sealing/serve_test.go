@@ -38,7 +38,7 @@ func (r *run) hello(command string) net.Conn {
 	return conn
 }
 
-func TestThreatOnlyRecordedSessionsAreHeard(t *testing.T) {
+func TestThreat_RecorderIsRefusedOutsideRecordedSessions(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordNone).start()
 	h.grant("alice")
@@ -49,7 +49,7 @@ func TestThreatOnlyRecordedSessionsAreHeard(t *testing.T) {
 	}
 }
 
-func TestThreatThousandsOfStreamsCostLittleAndShow(t *testing.T) {
+func TestThreat_RecorderStreamsPerSessionAreLimitedAndExcessReported(t *testing.T) {
 	h, hostile := recordingHost(t, policy.RecordOn)
 	accepted := 0
 	for range many(2000) {
@@ -78,7 +78,7 @@ func TestThreatThousandsOfStreamsCostLittleAndShow(t *testing.T) {
 	}
 }
 
-func TestThreatASessionStartsRecordingsAtALimitedRate(t *testing.T) {
+func TestThreat_ASessionStartsRecordingsAtALimitedRate(t *testing.T) {
 	h, hostile := recordingHost(t, policy.RecordOn)
 	for range startBurst + 50 {
 		conn, _ := h.sayHello(hostile.socket, "noise")
@@ -94,7 +94,7 @@ func TestThreatASessionStartsRecordingsAtALimitedRate(t *testing.T) {
 	hostile.hello("later")
 }
 
-func TestThreatAFloodIsReadSlowlyAndTakesLittleMemory(t *testing.T) {
+func TestThreat_OutputFloodIsThrottledAndUsesLittleMemory(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
 	h.limits.spool = 4 << 20
@@ -124,7 +124,7 @@ func TestThreatAFloodIsReadSlowlyAndTakesLittleMemory(t *testing.T) {
 }
 
 // A host that is cut off remembers thousands of recordings, and each command can have 64 KiB.
-func TestThreatRecordingsThatWaitKeepNoCommandInMemory(t *testing.T) {
+func TestThreat_QueuedRecordingsKeepNoCommandInMemory(t *testing.T) {
 	t.Parallel()
 	for name, spool := range map[string]int64{"sealed": defaultLimits.spool, "left out": 1} {
 		t.Run(name, func(t *testing.T) {

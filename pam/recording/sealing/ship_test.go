@@ -22,7 +22,7 @@ func (h *host) cutOff() {
 	h.broker.RefuseChunks(func(recording.Header) broker.Kind { return broker.Unavailable })
 }
 
-func TestPiecesWaitUntilBrokersTakeThem(t *testing.T) {
+func TestChunksAreRetriedUntilBrokersAcceptThem(t *testing.T) {
 	for sentence, kind := range map[string]broker.Kind{"no room": broker.Unavailable, "older brokers": broker.Missing,
 		"an unknown host": broker.Denied} {
 		t.Run(sentence, func(t *testing.T) {
@@ -41,7 +41,7 @@ func TestPiecesWaitUntilBrokersTakeThem(t *testing.T) {
 	}
 }
 
-func TestPiecesOutlastACutNetwork(t *testing.T) {
+func TestChunksAreUploadedAfterNetworkOutage(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	sender := r.record("sh")
 	reconnect := h.broker.Disconnect()
@@ -76,7 +76,7 @@ func TestABacklogDoesNotDelayAnotherRecording(t *testing.T) {
 	}
 }
 
-func TestAPieceThatIsRefusedForGoodIsAGapAndStaysOnTheHost(t *testing.T) {
+func TestPermanentlyRefusedChunkLeavesGapAndStaysOnHost(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
 	h.broker.RefuseChunks(func(p recording.Header) broker.Kind { return map[uint64]broker.Kind{2: broker.Invalid}[p.Number] })
 	sender := r.record("sh")

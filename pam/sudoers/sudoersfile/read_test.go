@@ -39,7 +39,7 @@ bob ALL = NOTAFTER=20300101000000Z sudoedit /etc/x, (root) ^/bin/[ab]$ ^-(a|b),c
   sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855 !/bin/c
 `
 
-func TestParseAgreesWithCvtsudoers(t *testing.T) {
+func TestSudoersParserAgreesWithCvtsudoers(t *testing.T) {
 	out, err := system.Run(t.Context(), []byte(everyForm), "cvtsudoers", "-c", "/dev/null", "-e", "-f", "json", "-")
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestParseAgreesWithCvtsudoers(t *testing.T) {
 	}
 }
 
-func TestParseSkipsWhatVisudoRefuses(t *testing.T) {
+func TestSudoersParserSkipsLinesThatVisudoRefuses(t *testing.T) {
 	for _, line := range []string{"alice", "alice ALL=", "alice ALL=id", "alice ALL=(root ALL", "alice ALL=(root:) ALL",
 		"alice ALL=/bin/ x", "alice ALL=/bin/a, \\\n (", "alice ALL=CWD=x ALL", "alice ALL=TIMEOUT=x ALL", "% ALL=ALL",
 		"alice ALL=NOPASSWD ALL", "alice ALL=/bin/a = b", "alice ALL=/bin/a ^x", "alice ALL=sha256:00 ALL", "User_Alias ALL = x",
@@ -81,7 +81,7 @@ func TestParseSkipsWhatVisudoRefuses(t *testing.T) {
 	}
 }
 
-func TestReadHasBounds(t *testing.T) {
+func TestSudoersParsingLimitsAliasExpansionAndSize(t *testing.T) {
 	doubling := "alice ALL=C0\nCmnd_Alias C30 = ALL\n"
 	for i := range 30 {
 		doubling += fmt.Sprintf("Cmnd_Alias C%d = C%d, C%[2]d\n", i, i+1)
@@ -101,7 +101,7 @@ func TestReadHasBounds(t *testing.T) {
 }
 
 // These are forms that cvtsudoers refuses, or prints ambiguously.
-func TestNamesAndAliases(t *testing.T) {
+func TestSudoersParserHandlesUndefinedRecursiveAndNegatedAliases(t *testing.T) {
 	for text, want := range map[string]string{
 		"NOBODY WEB=(DB) TOOLS, /bin/a":          "username:NOBODY hostname:WEB username:DB command:/bin/a",
 		"User_Alias A = A, bob\nA ALL=ALL":       "username:A username:bob hostname:ALL command:ALL",
@@ -126,7 +126,7 @@ func TestNamesAndAliases(t *testing.T) {
 	}
 }
 
-func TestSkippedLineNamesItsFirstMistake(t *testing.T) {
+func TestSkippedSudoersLineReportsItsFirstSyntaxError(t *testing.T) {
 	got, _ := Parse([]byte("\nalice (x) \\\n ALL, \\\n ALL\n"))
 	if want := "sudoers line 2: expected a name,"; len(got.Skipped) != 1 ||
 		!strings.HasPrefix(got.Skipped[0].Error(), want) {
@@ -155,7 +155,7 @@ func usersOf(read Sudoers) string {
 	return strings.Join(names, " ")
 }
 
-func TestReadIncludesTheFilesThatSudoReads(t *testing.T) {
+func TestSudoersParserFollowsTheSameIncludesAsSudo(t *testing.T) {
 	root := t.TempDir()
 	writeRules(t, root, map[string]string{
 		"etc/main": "@include on_%h\n@include /missing\n@include /etc/rejected x\n@includedir /missing\n" +
@@ -178,7 +178,7 @@ func TestReadIncludesTheFilesThatSudoReads(t *testing.T) {
 }
 
 // What cannot be read could have any rule in it.
-func TestReadFailsIfAFileCannotBeRead(t *testing.T) {
+func TestReadingSudoersFailsIfAnIncludedFileIsUnreadable(t *testing.T) {
 	for _, line := range []string{"@includedir /main", "@include /main/x", "@include /memory"} {
 		root := t.TempDir()
 		writeRules(t, root, map[string]string{"d/skipped.bak": "",

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestParseLogReadsWhatSudoWrites(t *testing.T) {
+func TestParserReadsEveryLogFormatThatSudoWrites(t *testing.T) {
 	entry := func(kind, command, args string) string {
 		return `"` + kind + `": {"uuid": "x", "server_time": {"seconds": 12, "nanoseconds": 5, "iso8601": "z"}, "submit_time": {"seconds": 11, "nanoseconds": 4},
 			"submituser": "alice", "command": "` + command + `", "runuser": "postgres", "runargv": [` + args + `], "runenv": ["SECRET=hunter2"]}`
@@ -66,7 +66,7 @@ func TestParseLogReadsWhatSudoWrites(t *testing.T) {
 	}
 }
 
-func TestTakeReadsAgainWhatAKilledAgentTook(t *testing.T) {
+func TestSudoLogIsReadAgainIfTheAgentWasKilledWhileProcessingIt(t *testing.T) {
 	dir := t.TempDir()
 	l := Log{Path: filepath.Join(dir, "sudo.json"), Taken: filepath.Join(dir, "sudo-taken.json")}
 	if err := os.WriteFile(l.Path, []byte("{one}"), 0o600); err != nil {
@@ -88,7 +88,7 @@ func TestTakeReadsAgainWhatAKilledAgentTook(t *testing.T) {
 	}
 }
 
-func TestTakeIsBoundedAndFollowsNoLink(t *testing.T) {
+func TestReadingSudosLogIsLimitedInSizeAndFollowsNoSymlink(t *testing.T) {
 	dir := t.TempDir()
 	l := Log{Path: filepath.Join(dir, "sudo.json"), Taken: filepath.Join(dir, "sudo-taken.json")}
 	if err := os.WriteFile(l.Path, make([]byte, maxTaken+77), 0o600); err != nil {
@@ -113,7 +113,7 @@ func TestTakeIsBoundedAndFollowsNoLink(t *testing.T) {
 
 // Attack: the reason that sudo logs for a refusal may be as long as a command line, and the agent remembers a
 // thousand of them.
-func TestThreatLongRefusalIsShortened(t *testing.T) {
+func TestThreat_LongRefusalIsShortened(t *testing.T) {
 	runs, err := Parse([]byte(`{"reject": {"submituser": "alice", "reason": "` + strings.Repeat("NAME ", 1<<18) +
 		`"}}`))
 	if err != nil || len(runs) != 1 || len(runs[0].Reason) > statement.MaxReason {

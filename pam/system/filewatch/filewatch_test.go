@@ -57,7 +57,7 @@ func (tr *tree) awaitQuiet(script string) {
 	tr.t.Fatalf("%q always counts as a change", script)
 }
 
-func TestEachChangeIsNoticed(t *testing.T) {
+func TestEveryKindOfChangeToAWatchedPathIsNoticed(t *testing.T) {
 	for name, steps := range map[string][]string{
 		"a write":                       {"echo >>etc/ssh/config"},
 		"a write through another name":  {"echo >>elsewhere/hard"},
@@ -87,12 +87,12 @@ func TestEachChangeIsNoticed(t *testing.T) {
 	}
 }
 
-func TestReadsAndOtherFilesAreNoChange(t *testing.T) {
+func TestReadingAFileOrChangingAnUnwatchedOneIsNotAChange(t *testing.T) {
 	newTree(t).awaitQuiet(`cat etc/ssh/config etc/sudo >/dev/null; echo >etc/masked; ls etc/pam.d
 		echo >>elsewhere/other; touch etc/beside; rm etc/beside`)
 }
 
-func TestAChangeBehindManyOtherEventsIsNoticed(t *testing.T) {
+func TestChangeIsNoticedAfterManyUnrelatedEvents(t *testing.T) {
 	tr := newTree(t)
 	tr.awaitQuiet(":")
 	tr.run("seq -f etc/%0200g 400 | xargs touch; echo >>etc/ssh/config")
@@ -101,7 +101,7 @@ func TestAChangeBehindManyOtherEventsIsNoticed(t *testing.T) {
 	}
 }
 
-func TestSilenceIsNotBelievedForEver(t *testing.T) {
+func TestWatcherAssumesAChangeAfterALongTimeWithoutEvents(t *testing.T) {
 	tr := newTree(t)
 	tr.awaitQuiet(":")
 	tr.watch.quietUntil = tr.watch.quietUntil.Add(-maxQuiet)
@@ -110,7 +110,7 @@ func TestSilenceIsNotBelievedForEver(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeWatchedHasAlwaysChanged(t *testing.T) {
+func TestUnwatchablePathAlwaysCountsAsChanged(t *testing.T) {
 	for name, path := range map[string]func(dir string) string{
 		"the kernel refuses it":                  func(dir string) string { return dir + "/etc/loop/below" },
 		"its file system changes without events": func(string) string { return "/proc/uptime" },
@@ -125,7 +125,7 @@ func TestWhatCannotBeWatchedHasAlwaysChanged(t *testing.T) {
 	}
 }
 
-func TestAMountIsAChange(t *testing.T) {
+func TestMountingAFileSystemCountsAsAChange(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
@@ -143,7 +143,7 @@ func TestAMountIsAChange(t *testing.T) {
 	}
 }
 
-func TestANewPathMayHaveChangedBeforeItWasAdded(t *testing.T) {
+func TestNewlyAddedPathCountsAsChanged(t *testing.T) {
 	tr := newTree(t)
 	tr.awaitQuiet(":")
 	tr.watch.Add(tr.dir + "/bin/two")
@@ -152,7 +152,7 @@ func TestANewPathMayHaveChangedBeforeItWasAdded(t *testing.T) {
 	}
 }
 
-func TestWithoutAWatchEverythingHasChanged(t *testing.T) {
+func TestNilWatchAlwaysReportsChange(t *testing.T) {
 	var none *Watch
 	none.Add("/")
 	if !none.Changed() {
@@ -160,7 +160,7 @@ func TestWithoutAWatchEverythingHasChanged(t *testing.T) {
 	}
 }
 
-func TestAPathThatCanNoLongerBeWatchedHasChanged(t *testing.T) {
+func TestPathThatBecomesUnwatchableCountsAsChanged(t *testing.T) {
 	tr := newTree(t)
 	tr.paths = []string{tr.dir + "/etc/new/below", tr.dir + "/bin/one/below", tr.dir + "/etc/loop"}
 	tr.awaitQuiet(":")

@@ -27,7 +27,7 @@ func machine(t *testing.T, files map[string]string) string {
 	return root
 }
 
-func TestTheTightestLimitCounts(t *testing.T) {
+func TestPIDHeadroomComesFromTightestLimit(t *testing.T) {
 	for want, files := range map[Headroom]map[string]string{
 		{7, "/proc/sys/kernel/pid_max"}: {"proc/loadavg": "0.1 0.1 0.1 2/993 77", "proc/sys/kernel/pid_max": "1000",
 			"proc/sys/kernel/threads-max": "5000"},

@@ -47,7 +47,7 @@ func TestDirectivesAreReadInSSHDOrder(t *testing.T) {
 }
 
 // If another line of sshd's configuration trusts our CA file for other accounts, the file must have no key.
-func TestCAFileIsEmptyWhileShared(t *testing.T) {
+func TestOurCAFileHasNoKeyWhileSSHDAlsoTrustsItForOtherAccounts(t *testing.T) {
 	const ca = "ssh-ed25519 AAAA"
 	for sentence, c := range map[string]struct {
 		line Directive
@@ -103,7 +103,7 @@ func TestEditorLockFilesAreSkipped(t *testing.T) {
 	}
 }
 
-func TestIncludes(t *testing.T) {
+func TestIncludeHandlesRelativePathsDepthLimitAndBadPatterns(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"a relative path is below /etc/ssh": func(o *ostest.OS) {
 			o.Write(configfiles.SSHDDropIn, "Port 1\n")
@@ -133,7 +133,7 @@ func TestIncludes(t *testing.T) {
 	})
 }
 
-func TestGlobTakesARelativePattern(t *testing.T) {
+func TestGlobAcceptsRelativePattern(t *testing.T) {
 	if files, err := Glob("do?.go"); err != nil || len(files) != 1 {
 		t.Error(files, err)
 	}

@@ -6,7 +6,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestMatchedConnections(t *testing.T) {
+func TestConnectionsToCheckAreDerivedFromSSHDsMatchBlocks(t *testing.T) {
 	for match, want := range map[string]string{
 		"":                                 "",
 		"all":                              "",
@@ -42,7 +42,7 @@ func TestMatchedConnections(t *testing.T) {
 }
 
 // One account is enough to check all others only if no Match but ours depends on the user.
-func TestMatchesByUser(t *testing.T) {
+func TestMatchBlocksThatDependOnUserAreDetected(t *testing.T) {
 	for match, want := range map[string]bool{
 		"": false, "all": false, "Address 10.0.0.0/8 LocalPort 22": false, "Host user": false,
 		"User alice": true, "user=alice": true, "Address 10.0.0.0/8 Group staff": true, "Group sftp": true,

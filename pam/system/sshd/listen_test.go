@@ -51,7 +51,7 @@ func listenAs(o *ostest.OS, process string) string {
 	return l.Addr().String()
 }
 
-func TestWhereSSHDListens(t *testing.T) {
+func TestListenAddressesIncludeSystemdSocketsAndServersStartedLater(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"systemd's sockets count unless the socket unit is inactive": func(o *ostest.OS) {
 			own := listenAs(o, o.AddProcess(10, "/usr/sbin/sshd", "sshd"))
@@ -85,7 +85,7 @@ func TestWhereSSHDListens(t *testing.T) {
 	})
 }
 
-func TestReadDump(t *testing.T) {
+func TestNetlinkSocketListsAndErrorsAreParsed(t *testing.T) {
 	message := func(kind uint16, body []byte) []byte {
 		b := binary.NativeEndian.AppendUint16(binary.NativeEndian.AppendUint32(nil, uint32(16+len(body))), kind)
 		return slices.Concat(b, make([]byte, 10), body)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestOnlyANameAsListenAddressNeedsAResolver(t *testing.T) {
+func TestSSHDNeedsDNSOnlyIfItsListenAddressIsAHostName(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "sshd_config")
 	for value, want := range map[string]bool{
 		"0.0.0.0": false, "::": false, "10.1.2.3:22": false, "[fe80::1%eth0]:ssh": false, "[::1]": false,

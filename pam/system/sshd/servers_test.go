@@ -16,7 +16,7 @@ import (
 	"pim-ssh/pam/hosttest/ostest"
 )
 
-func TestConfigOptionsReadsLikeSSHD(t *testing.T) {
+func TestOptionsOnSSHDsCommandLineAreParsedAsSSHDParsesThem(t *testing.T) {
 	for cmdline, want := range map[string][]string{
 		"sshd: /usr/sbin/sshd -D [listener] 0 of 10-100 startups\x00":                {},
 		"sshd: /usr/sbin/sshd -D -f /etc/ssh/two [listener] 1 of 10-100 startups":    {"-f", "/etc/ssh/two"},
@@ -39,7 +39,7 @@ func TestConfigOptionsReadsLikeSSHD(t *testing.T) {
 }
 
 // systemd is asked for all services only if a unit other than Debian's names an sshd.
-func TestOnlyPackagedSSHD(t *testing.T) {
+func TestUnitFilesThatStartAnotherSSHDAreDetected(t *testing.T) {
 	for name, c := range map[string]struct {
 		file, text string
 		link       string
@@ -87,7 +87,7 @@ func TestArgumentsWithBlanksStayWhole(t *testing.T) {
 }
 
 // A unit of ours that named sshd would make every host ask systemd for all services, at each check.
-func TestOurUnitsNameNoSSHD(t *testing.T) {
+func TestOurSystemdUnitsDoNotMentionSSHD(t *testing.T) {
 	units, err := filepath.Glob("../../../packaging/systemd/*.service")
 	if err != nil || len(units) == 0 {
 		t.Fatal("no units:", err)
@@ -108,7 +108,7 @@ func wantServers(o *ostest.OS, want string) Found {
 	return found
 }
 
-func TestFindRunningServers(t *testing.T) {
+func TestEachSSHServerRunningAsRootIsListedOnce(t *testing.T) {
 	const program = "/usr/sbin/sshd"
 	listener := func(config string) string { return "sshd: " + program + " -f " + config + " [listener] 0 of 10" }
 	ostest.Run(t, ostest.Cases{
@@ -138,7 +138,7 @@ func TestFindRunningServers(t *testing.T) {
 	})
 }
 
-func TestFindServersOfServices(t *testing.T) {
+func TestSSHServersDefinedInSystemdServicesAreListed(t *testing.T) {
 	const program = "/usr/sbin/sshd"
 	withSecond := func(o *ostest.OS) *ostest.Systemd {
 		o.Write("/etc/systemd/system/two.service", "ExecStart="+program)

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-func TestSettingsTakeKeywordsInAnyCase(t *testing.T) {
+func TestSettingsAcceptKeywordsInAnyCase(t *testing.T) {
 	s := ParseSettings("UsePAM yes\nhostkey /a\nHostKey /B\n\nforcecommand /bin/x  -y\nPermitRootLogin without-password\n")
 	if s.Get("usepam") != "yes" || s.Get("HOSTKEY") != "/a" || !slices.Equal(s.All("HostKey"), []string{"/a", "/B"}) ||
 		s.Get("ForceCommand") != "/bin/x  -y" || s.Get("Missing") != "" {
@@ -19,7 +19,7 @@ func TestSettingsTakeKeywordsInAnyCase(t *testing.T) {
 	}
 }
 
-func TestKeywordThatSSHDRenamesOrLacksIsNoDifference(t *testing.T) {
+func TestKeywordThatSSHDRenamedOrLacksDoesNotCountAsADifference(t *testing.T) {
 	for _, printed := range []string{"pubkeyacceptedkeytypes", "PubkeyAcceptedAlgorithms"} {
 		s := ParseSettings(printed + " ssh-ed25519\n")
 		if s.Get("PubkeyAcceptedKeyTypes") != "ssh-ed25519" || s.Get("PubkeyAcceptedAlgorithms") != "ssh-ed25519" {
@@ -35,7 +35,7 @@ func TestKeywordThatSSHDRenamesOrLacksIsNoDifference(t *testing.T) {
 	}
 }
 
-func TestLimitOfKeyQueriesIsNoPubkeyAuthOption(t *testing.T) {
+func TestLimitOnKeyQueriesIsStrippedFromPubkeyAuthOptions(t *testing.T) {
 	for _, want := range []string{"none", "touch-required verify-required"} {
 		if got := ParseSettings("PubkeyAuthOptions " + want + " max-pk-ok:6\n").Get("PubkeyAuthOptions"); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -43,13 +43,13 @@ func TestLimitOfKeyQueriesIsNoPubkeyAuthOption(t *testing.T) {
 	}
 }
 
-func TestOnlyPubkeyAuthOptionsLoseTheLimit(t *testing.T) {
+func TestLimitOnKeyQueriesIsNotStrippedFromOtherSettings(t *testing.T) {
 	if got := ParseSettings("ForceCommand a max-pk-ok:6\n").Get("ForceCommand"); got != "a max-pk-ok:6" {
 		t.Error(got)
 	}
 }
 
-func TestServerWithOptions(t *testing.T) {
+func TestSSHDIsQueriedWithTheServersOwnCommandLineOptions(t *testing.T) {
 	s := Server{SSH: configfiles.SSH{PrivsepDir: t.TempDir()},
 		Args: []string{"-f", "/dev/null", "-o", "NoSuchKeyword 1"}}
 	if got := s.String(); got != "sshd -f /dev/null -o 'NoSuchKeyword 1'" {

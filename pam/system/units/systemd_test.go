@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/hosttest/ostest"
 )
 
-func TestCommandLines(t *testing.T) {
+func TestCommandLinesOfAUnitAreReadFromSystemd(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"with systemd": func(o *ostest.OS) {
 			o.StartSystemd().SetCommands("a.service", []string{"/bin/a", "b c"}, nil, []string{"/bin/d"})

@@ -13,7 +13,7 @@ import (
 )
 
 // Only units with processes count as services, and not those that any login starts.
-func TestRunningServices(t *testing.T) {
+func TestListOfRunningUserServicesOmitsIdleAndDefaultUnits(t *testing.T) {
 	manager := t.TempDir()
 	for dir, populated := range map[string]string{"app.slice/shop.service": "1", "app.slice/shop.service/inner": "1",
 		"app.slice/idle.service": "0", "app.slice/dbus.socket": "1", "session.slice/pipewire.service": "1",
@@ -30,7 +30,7 @@ func TestRunningServices(t *testing.T) {
 	}
 }
 
-func TestWhatAUserManagerWouldLose(t *testing.T) {
+func TestUserManagerIsInUseIfItRunsServicesOrStartsThemAtBoot(t *testing.T) {
 	const unit, home = "user@1000.service", "/home/alice"
 	const timer = home + "/.config/systemd/user/timers.target.wants/a.timer"
 	want := func(o *ostest.OS, account string, inUse bool, why string) {

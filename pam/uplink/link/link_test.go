@@ -42,7 +42,7 @@ func sends(data string) func(net.Conn) {
 }
 
 // A report is dropped when brokers refuse it, so a broken uplink must never look like a refusal.
-func TestABrokenUplinkIsUnavailable(t *testing.T) {
+func TestBrokenUplinkIsReportedAsUnavailableNotAsRefusal(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		peer func(net.Conn)
 		says string
@@ -80,7 +80,7 @@ func TestABrokenUplinkIsUnavailable(t *testing.T) {
 	}
 }
 
-func TestAListOfRevisionsIsCheckedWhileItIsDecoded(t *testing.T) {
+func TestRevisionListDecodingRejectsMalformedOrTooManyEntries(t *testing.T) {
 	tiny := `{"payload":"eA==","signatures":["eA=="]}`
 	for list, want := range map[string]int{
 		"[]":                          0,
@@ -97,7 +97,7 @@ func TestAListOfRevisionsIsCheckedWhileItIsDecoded(t *testing.T) {
 	}
 }
 
-func TestAMissingUplinkIsNamed(t *testing.T) {
+func TestMissingUplinkErrorNamesSocketPath(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "sock")
 	_, err := Uplink{Socket: socket}.Open(t.Context(), Route{}, nil)
 	if !errors.Is(err, ErrDown) || !strings.Contains(err.Error(), "cannot connect to "+socket) {
@@ -105,7 +105,7 @@ func TestAMissingUplinkIsNamed(t *testing.T) {
 	}
 }
 
-func TestAFailureKeepsItsKindAndIsMadePrintable(t *testing.T) {
+func TestErrorFromTheUplinkKeepsItsKindButLosesControlCharacters(t *testing.T) {
 	long := strings.Repeat("x", 2*MaxText)
 	err := parseFailure([]byte(`{"kind":"missing","message":"a\u001b[2J\nb` + long + `","hint":"c\rd","cause":"e\u0007f","unknown_host":true}`))
 	refusal, _ := errors.AsType[*broker.Error](err)
@@ -117,7 +117,7 @@ func TestAFailureKeepsItsKindAndIsMadePrintable(t *testing.T) {
 	}
 }
 
-func TestAStreamGoesOnBehindABadFrameAndEndsAtSilence(t *testing.T) {
+func TestStreamContinuesAfterBadFrameAndTimesOutOnSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Stream{conn: pipe(t, func(c net.Conn) {
 			sends(message(KindItem, "{") + message(KindItem, strings.Repeat("x", watch.MaxFrame)) +
@@ -138,7 +138,7 @@ func TestAStreamGoesOnBehindABadFrameAndEndsAtSilence(t *testing.T) {
 	})
 }
 
-func TestRootSignsOnlyHandshakes(t *testing.T) {
+func TestHostKeySignsOnlyTLSHandshakesForUplink(t *testing.T) {
 	public, identity, _ := ed25519.GenerateKey(nil)
 	signature := func(question string) (reply []byte) {
 		read := make(chan []byte)

@@ -19,7 +19,7 @@ func verify(s *Server, audience, token string, now time.Time) (*oidc.IDToken, er
 	return provider.Verifier(&oidc.Config{ClientID: audience, Now: func() time.Time { return now }}).Verify(ctx, token)
 }
 
-func TestAnotherClientAcceptsTheProvidersTokens(t *testing.T) {
+func TestFakeProviderTokensPassIndependentOIDCVerifier(t *testing.T) {
 	p := New(t)
 	p.Add(User{Name: "zoe@corp.example", Groups: []string{"dba"}})
 	for _, now := range []time.Time{time.Now(), time.Now().AddDate(-1, 0, 0)} {
@@ -38,7 +38,7 @@ func TestAnotherClientAcceptsTheProvidersTokens(t *testing.T) {
 	}
 }
 
-func TestAnOldKeyVerifiesUntilItIsWithdrawn(t *testing.T) {
+func TestFakeProviderRotatedKeyVerifiesUntilWithdrawn(t *testing.T) {
 	a := NewActions(t)
 	token := a.Token(t, "us", nil)
 	for _, step := range []struct {

@@ -43,7 +43,7 @@ func readerWithProcess(t *testing.T, script string, now *time.Time, env ...strin
 	}
 }
 
-func TestCredentialProcessRunsAgainBeforeItsCredentialsExpire(t *testing.T) {
+func TestAWSCredentialHelperRunsAgainBeforeItsCredentialsExpire(t *testing.T) {
 	now := noon
 	read := readerWithProcess(t, printKeys(`, "Expiration": "2030-01-01T13:00:00Z"`), &now)
 	for _, step := range []struct {
@@ -63,7 +63,7 @@ func TestCredentialProcessRunsAgainBeforeItsCredentialsExpire(t *testing.T) {
 	}
 }
 
-func TestCredentialProcessWorksOrSaysWhyNot(t *testing.T) {
+func TestAWSCredentialHelpersPromptsAndErrorsAreShownToTheUser(t *testing.T) {
 	for script, want := range map[string]string{
 		printKeys(""): "token run1",
 		printKeys(`, "Expiration": null, "AccountId": "1"`):          "token run1",
@@ -89,7 +89,7 @@ func TestCredentialProcessWorksOrSaysWhyNot(t *testing.T) {
 	}
 }
 
-func TestKeysTakePrecedenceOverCredentialProcess(t *testing.T) {
+func TestAWSKeysInEnvironmentTakePrecedenceOverCredentialHelper(t *testing.T) {
 	read := readerWithProcess(t, "exit 1", &noon, "AWS_ACCESS_KEY_ID", "id", "AWS_SECRET_ACCESS_KEY", "s", "AWS_SESSION_TOKEN", "fixed")
 	if got := read(); !strings.Contains(got, "token fixed") {
 		t.Error(got)

@@ -75,7 +75,7 @@ func checkPlace(t *testing.T, p Place, files int) {
 	}
 }
 
-func TestADirectoryIsAPlace(t *testing.T) {
+func TestDirectoryWorksAsArchiveStore(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(dir, "tile"), 0o700))
 	must(t, os.WriteFile(filepath.Join(dir, "tile", ".left-by-a-kill~"), nil, 0o600))
@@ -84,7 +84,7 @@ func TestADirectoryIsAPlace(t *testing.T) {
 	checkPlace(t, p, 3)
 }
 
-func TestAFolderThatCannotBeListedIsNamedByItsWholePath(t *testing.T) {
+func TestDirectoryListErrorIncludesFullPath(t *testing.T) {
 	dir := t.TempDir()
 	folder := filepath.Join(dir, "period")
 	must(t, os.Symlink("period", folder)) // root too cannot follow it
@@ -93,7 +93,7 @@ func TestAFolderThatCannotBeListedIsNamedByItsWholePath(t *testing.T) {
 	}
 }
 
-func TestOpenSaysWhatIsWrong(t *testing.T) {
+func TestOpenExplainsInvalidArchiveLocation(t *testing.T) {
 	keys := []string{"AWS_ACCESS_KEY_ID", "id", "AWS_SECRET_ACCESS_KEY", "secret"}
 	for _, c := range []struct {
 		at   string
@@ -124,7 +124,7 @@ s3 =
   region = nested
 `
 
-func TestSettingsComeFromVariablesAndThenFromTheProfile(t *testing.T) {
+func TestAWSEnvironmentVariablesTakePrecedenceOverProfile(t *testing.T) {
 	home := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(home, ".aws"), 0o700))
 	must(t, os.WriteFile(filepath.Join(home, ".aws/config"), []byte(config), 0o600))
@@ -145,7 +145,7 @@ func TestSettingsComeFromVariablesAndThenFromTheProfile(t *testing.T) {
 }
 
 // The answers are among those that Amazon's reference lists under "Error responses".
-func TestABucketIsAskedAgainOnlyWhereThatCanHelp(t *testing.T) {
+func TestS3RequestIsRetriedOnlyOnTransientErrors(t *testing.T) {
 	for _, c := range []struct {
 		status     int
 		code, want string

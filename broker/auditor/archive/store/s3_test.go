@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/auditor/archive/store/s3test"
 )
 
-func TestABucketWithObjectLockIsAPlace(t *testing.T) {
+func TestS3BucketWithObjectLockWorksAsArchiveStore(t *testing.T) {
 	server := s3test.Start(t)
 	open := func(at string, env map[string]string) Place {
 		p, err := Open(at, func(name string) string { return env[name] }, time.Now)

@@ -49,7 +49,7 @@ func (b *backblaze) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func TestAServerWithoutConditionalWritesReplacesNoFileSilently(t *testing.T) {
+func TestFileIsNotSilentlyOverwrittenIfS3ServerLacksConditionalWrites(t *testing.T) {
 	for name, c := range map[string]struct {
 		bucket       *backblaze
 		want, stored string

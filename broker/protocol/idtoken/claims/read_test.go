@@ -39,7 +39,7 @@ func readZoe(t *testing.T, edit func(*policy.Issuer), more token) (*policy.SignI
 	return claims.ReadSignIn(doc, headOfZoe(p, statement.Hash{1}, more), signtest.Public(laptop))
 }
 
-func TestClaimsAreCheckedByTheIssuersSettings(t *testing.T) {
+func TestTokenClaimsAreValidatedAgainstProviderSettings(t *testing.T) {
 	tenant := func(i *policy.Issuer) { i.Claims = map[string]string{"tid": "ours"} }
 	for name, c := range map[string]struct {
 		edit  func(*policy.Issuer)
@@ -65,7 +65,7 @@ func TestClaimsAreCheckedByTheIssuersSettings(t *testing.T) {
 	}
 }
 
-func TestWhatATokenSaysDependsOnTheIssuersSettings(t *testing.T) {
+func TestProviderSettingsDetermineLoginTimeAccountGroupsAndMFA(t *testing.T) {
 	sinceIssued := func(i *policy.Issuer) { i.SinceIssued = true }
 	twoFactors := func(i *policy.Issuer) { i.SecondFactor = map[string][]string{"amr": {"mfa"}, "acr": {"gold"}} }
 	at := func(want statement.Time) func(*policy.SignIn) bool {
@@ -99,7 +99,7 @@ func TestWhatATokenSaysDependsOnTheIssuersSettings(t *testing.T) {
 	}
 }
 
-func TestOnlyTheIssuersDomainIsCutFromAName(t *testing.T) {
+func TestOnlyProviderDomainIsStrippedFromUserName(t *testing.T) {
 	for _, c := range []struct {
 		domain, name string
 		want         statement.Person // "": refused
@@ -117,7 +117,7 @@ func TestOnlyTheIssuersDomainIsCutFromAName(t *testing.T) {
 	}
 }
 
-func TestAHeadWithoutATokenOrAKnownIssuer(t *testing.T) {
+func TestSSOTokenIsOptionalButMustComeFromAKnownProvider(t *testing.T) {
 	if s, err := claims.ReadSignIn(&policy.Document{}, statement.Head{}, ""); s != nil || err != nil {
 		t.Errorf("without a token: %+v: %v", s, err)
 	}

@@ -31,7 +31,7 @@ func readUnder(t *testing.T, version int, more token) (*policy.SignIn, error) {
 	return claims.ReadSignIn(doc, headOfZoe(p, statement.Hash{1}, more), signtest.Public(laptop))
 }
 
-func TestOnlyClaimsThatGiveAccessStopALogin(t *testing.T) {
+func TestInvalidClaimBlocksSSOLoginOnlyIfItAffectsAccess(t *testing.T) {
 	const differs, unfit, taken = "sign-in-claim-differs", "sign-in-claim-unfit", "sign-in-account-taken"
 	two := []string{"project", "pim-ssh"}
 	for name, c := range map[string]struct {
@@ -70,7 +70,7 @@ func TestOnlyClaimsThatGiveAccessStopALogin(t *testing.T) {
 	}
 }
 
-func TestAnyDisplayNameLogsIn(t *testing.T) {
+func TestUnusualSSOUserNamesAreEscapedInsteadOfRefused(t *testing.T) {
 	const tag = "~0efd37672cb47a2d"
 	for name, want := range map[any]string{
 		"zoe_partner.example#EXT#@corp.onmicrosoft.com": "zoe_partner.example%23ext%23@corp.onmicrosoft.com",
@@ -96,7 +96,7 @@ func TestAnyDisplayNameLogsIn(t *testing.T) {
 	}
 }
 
-func TestShapesOfTheGroupsClaim(t *testing.T) {
+func TestGroupsClaimMayBeSingleStringOrObject(t *testing.T) {
 	zitadel := token{"dba": token{"1234": "corp.example"}, "web": false, "ops": token{}, "dev": nil}
 	for name, c := range map[string]struct {
 		groups any
@@ -118,7 +118,7 @@ func TestShapesOfTheGroupsClaim(t *testing.T) {
 	}
 }
 
-func TestFreshnessCountsFromAuthTime(t *testing.T) {
+func TestSSOLoginAgeIsMeasuredFromAuthTime(t *testing.T) {
 	for name, c := range map[string]struct {
 		version                        int
 		issued, authenticated, at, end statement.Time
@@ -135,7 +135,7 @@ func TestFreshnessCountsFromAuthTime(t *testing.T) {
 	}
 }
 
-func TestAJobsTokenDatesFromIat(t *testing.T) {
+func TestCIJobTokenAgeIsMeasuredFromIatClaim(t *testing.T) {
 	p := brokertest.NewProvider(t, "ci")
 	doc := &policy.Document{V: policy.SSOVersion, Issuers: map[statement.IssuerName]policy.Issuer{"ci": p.Issuer()},
 		Machines: map[statement.Person]policy.Machine{"deploy": {Issuer: "ci"}}}

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestASignInLastsByTheRevisionsThatHaveItsIssuer(t *testing.T) {
+func TestSSOSessionLifetimeIgnoresRevisionsWithoutItsProvider(t *testing.T) {
 	p := brokertest.NewProvider(t, "corp")
 	d := brokertest.New(t, nil)
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) { p.AddTo(doc); doc.V = 5 }), "dave"))
@@ -29,7 +29,7 @@ func TestASignInLastsByTheRevisionsThatHaveItsIssuer(t *testing.T) {
 	}
 }
 
-func TestARoleCanRequireAnIssuerAndRecentMFA(t *testing.T) {
+func TestRoleCanRequireACertainIdentityProviderAndRecentMFA(t *testing.T) {
 	atCorp := policy.Role{SignIn: "corp"}
 	recent := policy.Role{Factors: policy.Factors{Fresh: 300}}
 	withMFA := func(age statement.Seconds) policy.SignIn { return policy.SignIn{SecondFactor: true, At: now.Add(-age)} }

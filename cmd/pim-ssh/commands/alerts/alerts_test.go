@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-func TestTheShortListBeginsWithTheMostSevereAndNewest(t *testing.T) {
+func TestAlertListShowsMostSevereAndNewestFirst(t *testing.T) {
 	var shown strings.Builder
 	env := &cli.Env{Now: time.Now, Term: term.New(&shown, &shown, term.Options{Columns: 80, WrapResults: 80})}
 	alerts := make([]alert.Alert, 59)

@@ -62,7 +62,7 @@ func playbookLog(d *brokertest.Deployment) *brokertest.Log {
 // anyID matches the IDs and indexes that differ between batched and single reports.
 var anyID = regexp.MustCompile(`(?m)^[\d.]+,|"(id|uid)":"[a\d.-]+"|"index":\d+`)
 
-func TestBatchesGiveTheSameRowsAsSingleReports(t *testing.T) {
+func TestAuditOutputIsTheSameForBatchedAndSingleHostReports(t *testing.T) {
 	d := brokertest.New(t, nil)
 	story := playbookLog(d)
 	logs := []*brokertest.Log{story, story.InBatches()}
@@ -108,7 +108,7 @@ func TestBatchesGiveTheSameRowsAsSingleReports(t *testing.T) {
 	}
 }
 
-func TestBatchesGiveFeedsTheSameRowsAndAlerts(t *testing.T) {
+func TestBatchedReportsYieldSameSIEMEventsAndAlertsAsSingleOnes(t *testing.T) {
 	d := brokertest.New(t, nil)
 	story := playbookLog(d)
 	var events, alerts [2][]string
@@ -141,7 +141,7 @@ func TestBatchesGiveFeedsTheSameRowsAndAlerts(t *testing.T) {
 	}
 }
 
-func TestAListPrintsTheProofOfABatchOnce(t *testing.T) {
+func TestAuditListPrintsSignedBatchOnlyOnce(t *testing.T) {
 	d := brokertest.New(t, nil)
 	var out bytes.Buffer
 	env := &cli.Env{Term: term.New(&out, &out, term.Options{})}

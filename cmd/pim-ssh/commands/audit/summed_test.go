@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestRunsPastTheDailyBudgetAreShownAsSummedUp(t *testing.T) {
+func TestSudoRunsOverDailyReportLimitAreShownAsCounts(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(day(0))
 	g := log.AddRequest("alice", "db-admin", "db1", "", "playbook")

@@ -39,7 +39,7 @@ func checkShown(t *testing.T, got string, columns int, want ...string) {
 	}
 }
 
-func TestGrantsShowEveryColumnAtAnyWidth(t *testing.T) {
+func TestAuditGrantsCommandShowsEveryColumnAtAnyTerminalWidth(t *testing.T) {
 	until := statement.TimeOf(noon)
 	grant := &summary.Access{ID: "g-k7q2", Kind: summary.ByGrant, Person: "alice", Role: "dba", Hosts: []statement.HostName{"db1"},
 		Accounts: []statement.Account{"root"}, From: until - 3600, Until: until, Approvers: []statement.Person{"bob"},
@@ -59,7 +59,7 @@ func TestGrantsShowEveryColumnAtAnyWidth(t *testing.T) {
 	}
 }
 
-func TestListShowsLocalTimesOnlyOnATerminal(t *testing.T) {
+func TestAuditListCommandShowsLocalTimesOnlyOnATerminal(t *testing.T) {
 	for columns, want := range map[int]string{
 		0:  "7 2026-12-01T12:00:00Z GrantLapsed r-k7q2 lapsed",
 		80: "7 13:00 CET GrantLapsed r-k7q2 expired",

@@ -13,7 +13,7 @@ import (
 
 // With one recovery key, a login by that key alone is no failure. It would also be a third session, which brokers take
 // for a real one.
-func TestADrillTriesOneKeyAloneOnlyIfMoreAreNeeded(t *testing.T) {
+func TestBreakGlassDrillTriesSingleKeyOnlyIfSeveralAreRequired(t *testing.T) {
 	dir := t.TempDir()
 	const acceptsAnyKey = "#!/bin/sh\necho inactive 0\n"
 	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte(acceptsAnyKey), 0o755); err != nil {

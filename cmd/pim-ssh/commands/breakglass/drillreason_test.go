@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestADrillSaysWhySudoFailed(t *testing.T) {
+func TestBreakGlassDrillExplainsWhySudoFailed(t *testing.T) {
 	const closed = "bash: line 1: /usr/bin/sudo: Permission denied"
 	const noNewPrivileges = `sudo: The "no new privileges" flag is set, which prevents sudo from running as root.`
 	const advice = "sudo: If sudo is running in a container, you may need to adjust the container configuration to disable the flag."

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestRemovingARunningVoterSaysWhatIsAtStake(t *testing.T) {
+func TestRemovingRunningVotingBrokerWarnsOfQuorumRisk(t *testing.T) {
 	// Each letter is a voter, in upper case if it is running. The first one is removed.
 	for voters, want := range map[string]string{
 		"aBC":   "",

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestExplainOutage(t *testing.T) {
+func TestOutageErrorExplainsMissingQuorumAndWhichBrokersToStart(t *testing.T) {
 	cause := broker.Refusef(broker.Unavailable, "check the network", "the original error")
 	for states, want := range map[string]string{ // one letter for each broker: down, up or ready
 		"ddd":   "the original error; check the network",

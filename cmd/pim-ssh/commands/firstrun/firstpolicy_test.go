@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/policyfile"
 )
 
-func TestTheCommentedRolesAreValid(t *testing.T) {
+func TestCommentedOutRolesInFirstPolicyTemplateAreValid(t *testing.T) {
 	text := regexp.MustCompile(`(?m)^  # (  |[a-z]+:$)`).ReplaceAllString(template, "  $1")
 	text = strings.NewReplacer("\npeople:\n", "\npeople:\n  colleague: {keys: [@other@]}\n", "@admin@", "dave", "@broker@", "b1", "@address@", "b1:7443").Replace(text)
 	text = regexp.MustCompile(`@[a-z]+@`).ReplaceAllStringFunc(text, func(string) string {

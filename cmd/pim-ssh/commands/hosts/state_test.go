@@ -12,7 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-func TestASilentHostsModeIsListedAsLastReported(t *testing.T) {
+func TestHostListMarksModeOfOfflineHostAsLastReported(t *testing.T) {
 	const reported = statement.Time(1_800_000_000)
 	list := func(columns int, isFresh bool) string {
 		var out strings.Builder

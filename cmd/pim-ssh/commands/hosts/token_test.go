@@ -20,7 +20,7 @@ func liveHeap() int64 {
 	return int64(stats.HeapAlloc)
 }
 
-func TestTokensOfABatchShareThePolicyHistory(t *testing.T) {
+func TestBatchOfHostTokensSharesOneCopyOfPolicyHistory(t *testing.T) {
 	d := brokertest.New(t, nil)
 	d.GrowHistory()
 	chain := d.Chain.Until(10) // about 2 MB

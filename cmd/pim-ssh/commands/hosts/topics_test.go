@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestTopicsOfAPoolsJoinCode(t *testing.T) {
+func TestPoolJoinCodeIsRecognisedEvenInPrunedPolicyHistory(t *testing.T) {
 	var line invite.Line
 	key, err := statement.KeyOfPublic(line.ProvisioningKey().Public())
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-func TestCheckOfAnUnsignedPolicyPrintsTheSubjectAndSavesNothing(t *testing.T) {
+func TestSSOCheckOfADraftPolicyPrintsTheUsersSubjectAndSavesNothing(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	file := filepath.Join(t.TempDir(), "policy.yaml")
@@ -38,7 +38,7 @@ func TestCheckOfAnUnsignedPolicyPrintsTheSubjectAndSavesNothing(t *testing.T) {
 	}
 }
 
-func TestCheckNamesWhatIsWrong(t *testing.T) {
+func TestLoginCheckReportsEachSSOMisconfiguration(t *testing.T) {
 	t.Parallel()
 	set := func(name string, value any) func(*computer, *policy.Document) {
 		return withTokenClaims(func(c issuertest.Claims) { c[name] = value })

@@ -12,7 +12,7 @@ import (
 )
 
 // Entra serves the signing keys of one application at keys?appid=ID, which the tenant's discovery document does not name.
-func TestCheckAcceptsKeysThatVerifyTheToken(t *testing.T) {
+func TestSSOCheckAcceptsWorkingKeysThatOIDCDiscoveryDoesNotList(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, withCorp(func(corp *policy.Issuer) { corp.KeysURL += "?appid=" + corp.Client }))
 	c.login("--check", c.chain).want(0, "is valid")
@@ -32,7 +32,7 @@ func TestCheckAcceptsKeysThatVerifyTheToken(t *testing.T) {
 }
 
 // A user sees a certificate that ca does not verify if a proxy replaces it, or if ca is for a proxy that only others use.
-func TestUsersTrustTheSystemsRootsAsWellAsCA(t *testing.T) {
+func TestLoginTrustsSystemRootCAsAsWellAsPolicyCA(t *testing.T) {
 	t.Parallel()
 	other := issuertest.New(t).CA
 	trusting := func(c *computer, roots string) {
@@ -50,7 +50,7 @@ func TestUsersTrustTheSystemsRootsAsWellAsCA(t *testing.T) {
 	c.runShell("login && login --check").want(0, "is valid")
 }
 
-func TestUntrustedCertificateOfTheKeySetIsNotCalledAnOutage(t *testing.T) {
+func TestUntrustedJWKSCertificateIsReportedAsTLSErrorNotOutage(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, withCorp(func(corp *policy.Issuer) { corp.KeysURL = issuertest.New(t).KeysURL }))
 	c.login(c.chain).want(69, "cannot verify the TLS certificate of corp", "this computer's trust store")

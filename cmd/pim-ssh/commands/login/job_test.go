@@ -39,7 +39,7 @@ func withStaging(claims map[string]string) func(*computer, *policy.Document) {
 	}
 }
 
-func TestEachJobSignsInWithANewKeyAsTheMachineOfItsClaims(t *testing.T) {
+func TestCIJobLogsInAsTheWorkloadIdentityThatMatchesItsClaims(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, withStaging(map[string]string{"repository_id": "42", "ref": "refs/heads/next"}))
 	var keys []statement.Key
@@ -55,7 +55,7 @@ func TestEachJobSignsInWithANewKeyAsTheMachineOfItsClaims(t *testing.T) {
 }
 
 // A step that is killed after it saved the login, but before it saved the key, leaves no key or an earlier job's key.
-func TestStepCanBeRepeatedIfItsKeyWasNotSaved(t *testing.T) {
+func TestCIJobLoginCanBeRetriedIfItsKeyWasNotSaved(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(path string, earlier []byte) error{
 		"no key":               func(path string, _ []byte) error { return os.Remove(path) },
@@ -81,7 +81,7 @@ func TestStepCanBeRepeatedIfItsKeyWasNotSaved(t *testing.T) {
 	}
 }
 
-func TestJobTakesItsTokenFromACommand(t *testing.T) {
+func TestCIJobCanGetIDTokenFromExternalCommand(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	audience := filepath.Join(t.TempDir(), "audience")
@@ -97,7 +97,7 @@ func TestJobTakesItsTokenFromACommand(t *testing.T) {
 	}
 }
 
-func TestJobThatIsRefusedSaysWhyAndSavesNoSignIn(t *testing.T) {
+func TestRefusedCIJobLoginExplainsWhyAndSavesNoSession(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		edit   func(*computer, *policy.Document)
@@ -128,7 +128,7 @@ func TestJobThatIsRefusedSaysWhyAndSavesNoSignIn(t *testing.T) {
 	}
 }
 
-func TestJobWithoutThePermissionIsToldWhichItLacks(t *testing.T) {
+func TestCIJobLoginErrorNamesMissingIDTokenPermission(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	env := c.env()
@@ -136,7 +136,7 @@ func TestJobWithoutThePermissionIsToldWhichItLacks(t *testing.T) {
 	c.resultOf(env, err).want(2, "id-token: write")
 }
 
-func TestJobDoesNotReplaceAPersonsSignIn(t *testing.T) {
+func TestCIJobLoginDoesNotReplaceUsersSSOSession(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	c.login(c.chain).want(0)

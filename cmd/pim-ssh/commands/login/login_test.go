@@ -25,7 +25,7 @@ import (
 	"pim-ssh/packaging/test/wait"
 )
 
-func TestJoinerSignsInWithOneCommandAndKeepsTheKey(t *testing.T) {
+func TestFirstSSOLoginCreatesKeyThatLaterLoginsReuse(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	c.login().want(1, "try: pim-ssh login CHAINFILE")
@@ -53,7 +53,7 @@ func TestJoinerSignsInWithOneCommandAndKeepsTheKey(t *testing.T) {
 	c.run(t.Context(), c.env(), LogoutCommand).want(0, "you were not logged in")
 }
 
-func TestLoginPrefersAListedKey(t *testing.T) {
+func TestLoginPrefersSSHKeyListedInPolicy(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	c.corp.Add(issuertest.User{Name: "robert", Subject: "id-bob"})
@@ -87,7 +87,7 @@ func (c *computer) startAgent(person statement.Person) {
 	}()
 }
 
-func TestLoginKeepsTheKeyThatWasNamed(t *testing.T) {
+func TestLoginRemembersKeyGivenWithKeyFlag(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	private, key, err := client.NewKey(c.env().Random)
@@ -107,7 +107,7 @@ func TestLoginKeepsTheKeyThatWasNamed(t *testing.T) {
 	c.must(err)
 }
 
-func TestProviderAsksAgainWhenTheWindowWouldNotFit(t *testing.T) {
+func TestLoginReauthenticatesIfSSOSessionWouldEndBeforeGrant(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	c.login(c.chain).want(0)
@@ -149,7 +149,7 @@ func TestLoginSendsTheClientSecretOfThePolicy(t *testing.T) {
 	c.login(c.chain).want(0)
 }
 
-func TestLoginThatFailsSaysWhyAndSavesNoSignIn(t *testing.T) {
+func TestFailedLoginExplainsWhyAndSavesNoSession(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		edit func(*computer, *policy.Document)
@@ -186,7 +186,7 @@ func TestLoginThatFailsSaysWhyAndSavesNoSignIn(t *testing.T) {
 	}
 }
 
-func TestOutageOfTheProviderKeepsTheSignInAndNamesNoBreakGlass(t *testing.T) {
+func TestSSOOutageKeepsSessionAndDoesNotSuggestBreakGlass(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	c.login(c.chain).want(0)
@@ -197,7 +197,7 @@ func TestOutageOfTheProviderKeepsTheSignInAndNamesNoBreakGlass(t *testing.T) {
 	}
 }
 
-func TestLoginNamesTheIssuersThatThereAre(t *testing.T) {
+func TestLoginListsIdentityProvidersIfChoiceIsMissingOrUnknown(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, func(c *computer, doc *policy.Document) { doc.Issuers["partner"] = issuertest.New(t).Issuer() })
 	c.login(c.chain).want(2, "several identity providers", "try: pim-ssh login corp")
@@ -245,7 +245,7 @@ func (c *computer) browse(address, want string) {
 	}
 }
 
-func TestOnlyAnAnswerWithOurStateCounts(t *testing.T) {
+func TestLoginAcceptsOnlyCallbackWithMatchingOAuthState(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	address, ended := c.startLogin(t.Context())
@@ -262,7 +262,7 @@ func TestOnlyAnAnswerWithOurStateCounts(t *testing.T) {
 	(<-ended).want(0)
 }
 
-func TestBrowserIsToldOfARefusal(t *testing.T) {
+func TestLoginFailureIsShownInBrowser(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	for answer, want := range map[string]string{

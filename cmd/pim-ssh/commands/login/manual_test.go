@@ -72,7 +72,7 @@ func policyOf(t *testing.T, page string) string {
 // provider, and the guide explains the risks of the account and since claims.
 var allowedWarnings = regexp.MustCompile(`^issuers\.corp(: is not used|\.account:|\.since:)`)
 
-func TestPolicyExcerptsOfTheManualAreValid(t *testing.T) {
+func TestPolicyExcerptsInSSOAndCIGuidesAreValid(t *testing.T) {
 	pages, _ := filepath.Glob("../../../../packaging/doc/integrate/sso*.md")
 	if len(pages) < 2 {
 		t.Fatalf("there are only %v", pages)

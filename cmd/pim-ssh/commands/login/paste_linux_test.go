@@ -67,7 +67,7 @@ func (s *screen) send(keys string) {
 // https://github.com/Thunder-Compute/thunder-cli/issues/12.
 const loginURL = `https://\S+\r`
 
-func TestLoginAcceptsAPastedURL(t *testing.T) {
+func TestLoginAcceptsRedirectURLPastedIntoTerminal(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct{ script, old, new string }{
 		"over ssh":           {script: "BROWSER= SSH_CONNECTION=1 login"},

@@ -15,7 +15,7 @@ import (
 
 // Providers that check max_age again after the password send a slow user back to the login page:
 // https://github.com/DuendeArchive/Support/issues/931
-func TestAskingAgainLeavesTheUserTime(t *testing.T) {
+func TestReauthenticationSendsMaxAgeOfAtLeastFiveMinutes(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		edit   func(*computer, *policy.Document)
@@ -41,14 +41,14 @@ func TestAskingAgainLeavesTheUserTime(t *testing.T) {
 }
 
 // https://github.com/kanidm/kanidm/issues/3206
-func TestFreshWarnsIfTheProviderDidNotAskAgain(t *testing.T) {
+func TestFreshLoginWarnsIfProviderDidNotReauthenticateUser(t *testing.T) {
 	t.Parallel()
 	before := time.Now().Add(-4 * time.Minute).Unix()
 	c := newComputer(t, withTokenClaims(func(c issuertest.Claims) { c["auth_time"] = before }))
 	c.login(c.chain, "--fresh").want(0, "corp did not ask you to authenticate again")
 }
 
-func TestLoginRequestsTheMFAThatThePolicyChecks(t *testing.T) {
+func TestLoginAsksProviderForMFAClaimsThatPolicyRequires(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, withCorp(func(corp *policy.Issuer) {
 		corp.SecondFactor = map[string][]string{"acr": {"gold", "silver"}, "acrs": {"c1"}}
@@ -74,7 +74,7 @@ func TestUserWhoCannotUseMFAStillLogsIn(t *testing.T) {
 }
 
 // https://github.com/hashicorp/vault/issues/26101
-func TestBrowsersPreflightDoesNotEndTheLogin(t *testing.T) {
+func TestCORSPreflightRequestDoesNotAbortLogin(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	address, ended := c.startLogin(t.Context())
@@ -88,7 +88,7 @@ func TestBrowsersPreflightDoesNotEndTheLogin(t *testing.T) {
 }
 
 // Google's values of prompt are none, consent and select_account.
-func TestGoogleIsNotSentPromptLogin(t *testing.T) {
+func TestLoginOmitsTheOIDCPromptParameterForGoogle(t *testing.T) {
 	f := codeFlow{Provider: &sso.Provider{Issuer: policy.Issuer{URL: "https://accounts.google.com"}}, fresh: true}
 	if address := f.config("").AuthCodeURL("", f.parameters()...); strings.Contains(address, "prompt") {
 		t.Error(address)

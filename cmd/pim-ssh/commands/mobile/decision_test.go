@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestPagesSendUTCAndNotTheTimeOfTheServersTerminal(t *testing.T) {
+func TestMobilePagesSendTimesInUTC(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	view := s.signedIn("bob").get(link)
@@ -23,7 +23,7 @@ func TestPagesSendUTCAndNotTheTimeOfTheServersTerminal(t *testing.T) {
 	}
 }
 
-func TestPhoneApprovesAndRevokes(t *testing.T) {
+func TestApproverCanApproveARequestAndRevokeItsGrantFromAPhone(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 <script>alert(1)</script>")
 	bob := s.signedIn("bob")
@@ -60,7 +60,7 @@ func TestPhoneRevokesAGrantFromThePageOfItsExtension(t *testing.T) {
 	wantText(t, bob.get(link), "Revoked by you", "!this access continues")
 }
 
-func TestPhoneTakesBackAnApproval(t *testing.T) {
+func TestApproverCanDenyOnPhoneAfterApproving(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("root", "INC-42 the disk of db1 is full")
 	bob := s.signedIn("bob")
@@ -68,7 +68,7 @@ func TestPhoneTakesBackAnApproval(t *testing.T) {
 	wantText(t, bob.press(link, "deny"), "Denied by you")
 }
 
-func TestRoleWithoutPasskeysSaysSoAndTakesDenialsAndRevocations(t *testing.T) {
+func TestPhoneCanDenyButNotApproveIfTheRoleDoesNotAllowPasskeys(t *testing.T) {
 	s := newSite(t, func(doc *policy.Document) { editRole(doc, "db-admin", func(r *policy.Role) { r.Passkeys = 0 }) })
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	bob := s.signedIn("bob")
@@ -83,7 +83,7 @@ func TestRoleWithoutPasskeysSaysSoAndTakesDenialsAndRevocations(t *testing.T) {
 	wantText(t, bob.press(link, "revoke"), "Revoked by you")
 }
 
-func TestSecondPasskeyIsToldBeforeTheTapThatTheRoleTakesNoMore(t *testing.T) {
+func TestApproveButtonIsHiddenOnceTheRoleAllowsNoMorePasskeyApprovals(t *testing.T) {
 	s := newSite(t, nil)
 	request, link := s.fileRequest("root", "INC-42 the disk of db1 is full")
 	wantText(t, s.signedIn("bob").press(link, "approve"), "You approved", "still waiting for", "carol", "!"+approveButton)
@@ -93,7 +93,7 @@ func TestSecondPasskeyIsToldBeforeTheTapThatTheRoleTakesNoMore(t *testing.T) {
 	wantText(t, carol.get(link), "Approved by", "bob", "gwen")
 }
 
-func TestLateTapSaysWhoWasFirst(t *testing.T) {
+func TestLateMobileApprovalShowsWhoAlreadyDeniedRequest(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	bob := s.signedIn("bob")
@@ -103,7 +103,7 @@ func TestLateTapSaysWhoWasFirst(t *testing.T) {
 	wantText(t, bob.press(link, "approve"), "Denied by carol", "Your last action had no effect")
 }
 
-func TestApprovalNeedsTheReasonAndCodeThatTheRoleWants(t *testing.T) {
+func TestMobileApprovalNeedsReasonAndTOTPCodeIfRoleRequiresThem(t *testing.T) {
 	s := newSite(t, func(doc *policy.Document) {
 		editRole(doc, "db-admin", func(r *policy.Role) {
 			r.ApproverReason = true
@@ -125,7 +125,7 @@ func TestApprovalNeedsTheReasonAndCodeThatTheRoleWants(t *testing.T) {
 	wantText(t, bob.press(link, "approve", "reason", "called her", "code", code[:3]+" "+code[3:]), "Approved by you", "called her")
 }
 
-func TestTapCountsOnlyForItsRequestItsPersonAndAMinute(t *testing.T) {
+func TestPasskeyChallengeIsValidForOneRequestOneUserAndOneMinute(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	_, other := s.fileRequest("root", "INC-42 the disk of db1 is full")

@@ -71,7 +71,7 @@ func (s *site) laptop(person statement.Person, key ssh.Signer) *cli.Connection {
 	return &cli.Connection{Env: env, Client: must(client.Join(config, must(os.ReadFile(s.settings.Chain))))}
 }
 
-func TestEnrolledPasskeyCountsOnceTheStewardsListIt(t *testing.T) {
+func TestEnrolledPasskeyWorksOnlyOnceListedInPolicy(t *testing.T) {
 	s := newSite(t, nil)
 	laptop := s.laptop("gwen", s.Keys["gwen"])
 	done := make(chan error, 1)
@@ -102,7 +102,7 @@ func TestEnrolledPasskeyCountsOnceTheStewardsListIt(t *testing.T) {
 	wantText(t, gwen.get("/"), "No requests are waiting for you")
 }
 
-func TestOnlyAListedKeyInvitesAndOnlyItsNewestLinkWorks(t *testing.T) {
+func TestOnlyAKeyInThePolicyCanCreateAPasskeyEnrolmentLink(t *testing.T) {
 	s := newSite(t, nil)
 	invite := func(key ssh.Signer, code string) (io.ReadCloser, error) {
 		return openInvitation(t.Context(), s.laptop("gwen", key), s.transport(), code)
@@ -190,7 +190,7 @@ func FuzzCredential(f *testing.F) {
 	})
 }
 
-func TestThePasskeysCommandStaysOnOneLine(t *testing.T) {
+func TestPrintedAddPasskeyCommandIsNotWrapped(t *testing.T) {
 	s := newSite(t, nil)
 	laptop := s.laptop("gwen", s.Keys["gwen"])
 	var screen strings.Builder

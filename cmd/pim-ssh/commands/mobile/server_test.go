@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/brokertest"
 )
 
-func TestGuardRefusesOtherSitesAndLargeRequests(t *testing.T) {
+func TestMobileServerRefusesCrossSiteAndOversizedRequests(t *testing.T) {
 	bob := newSite(t, nil).signedIn("bob")
 	header := func(name, value string) func(*http.Request) {
 		return func(r *http.Request) { r.Header.Set(name, value) }
@@ -52,7 +52,7 @@ func TestGuardRefusesOtherSitesAndLargeRequests(t *testing.T) {
 	}
 }
 
-func TestPageSpeaksOnlyTLS13(t *testing.T) {
+func TestMobileServerAcceptsOnlyTLS13(t *testing.T) {
 	s := newSite(t, nil)
 	old := s.transport().TLSClientConfig
 	old.MaxVersion = tls.VersionTLS12
@@ -67,7 +67,7 @@ func TestPageSpeaksOnlyTLS13(t *testing.T) {
 	wantText(t, string(answer), "!"+signInButton)
 }
 
-func TestSourceIsHeldToItsRate(t *testing.T) {
+func TestMobileServerRateLimitsEachSourceAddress(t *testing.T) {
 	s := newSite(t, nil)
 	s.stopped.Store(new(time.Now()))
 	stranger := s.phone("mallory")
@@ -83,7 +83,7 @@ func TestSourceIsHeldToItsRate(t *testing.T) {
 	wantText(t, stranger.get("/"), signInButton)
 }
 
-func TestRatesLimitAddressesAndNetworksAndRememberFewSources(t *testing.T) {
+func TestRateLimiterLimitsAddressesAndNetworksInBoundedMemory(t *testing.T) {
 	var r rates
 	now := time.Now()
 	for n := range 10 {
@@ -107,7 +107,7 @@ func TestRatesLimitAddressesAndNetworksAndRememberFewSources(t *testing.T) {
 	}
 }
 
-func TestSourceIsHeldToItsConnections(t *testing.T) {
+func TestMobileServerLimitsConnectionsPerSourceAddress(t *testing.T) {
 	s := newSite(t, nil)
 	var last net.Conn
 	for range maxSourceConnections {
@@ -124,7 +124,7 @@ func TestSourceIsHeldToItsConnections(t *testing.T) {
 
 // The request has as many headers as net/http allows, and they fill the size limit. The server asks for the body once it
 // holds them all.
-func TestAllConnectionsFitIntoMemory(t *testing.T) {
+func TestMobileServerAtConnectionLimitStaysWithinMemoryLimit(t *testing.T) {
 	s := newSerialSite(t, nil)
 	request := fmt.Sprintf("POST /sign-in HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-www-form-urlencoded\r\n"+
 		"Content-Length: %d\r\nExpect: 100-continue\r\n", brokertest.Page.Host(), maxBody)
@@ -166,7 +166,7 @@ func (f *fakeConn) RemoteAddr() net.Addr {
 }
 func (f *fakeConn) Close() error { f.closed = true; return nil }
 
-func TestAllConnectionsAreLimited(t *testing.T) {
+func TestMobileServerClosesConnectionsOverTotalLimit(t *testing.T) {
 	c := new(connections)
 	connect := func(n int) *fakeConn {
 		conn := &fakeConn{ip: net.IPv4(10, 0, byte(n>>8), byte(n))}
@@ -188,7 +188,7 @@ func TestAllConnectionsAreLimited(t *testing.T) {
 	}
 }
 
-func TestOneIPv6NetworkGetsTheConnectionsOfTenAddresses(t *testing.T) {
+func TestIPv6NetworkConnectionLimitIsTenTimesPerAddressLimit(t *testing.T) {
 	c := new(connections)
 	connect := func(address string) *fakeConn {
 		conn := &fakeConn{ip: net.ParseIP(address)}
@@ -226,7 +226,7 @@ func TestRenewedCertificateIsServedAndABadOneIsNot(t *testing.T) {
 	}
 }
 
-func TestPageRefusesABrokersMachine(t *testing.T) {
+func TestMobileServerRefusesToRunOnBrokerMachine(t *testing.T) {
 	root := t.TempDir()
 	if err := checkNoBroker(root); err != nil {
 		t.Fatal(err)
@@ -237,7 +237,7 @@ func TestPageRefusesABrokersMachine(t *testing.T) {
 	wantText(t, fmt.Sprint(checkNoBroker(root)), "could then choose what passkeys sign")
 }
 
-func TestSettingsNameTheirMistakes(t *testing.T) {
+func TestMobileServerConfigErrorsNameInvalidSetting(t *testing.T) {
 	if s, err := readSettings("../../../../packaging/examples/page.yaml"); err != nil || s.Listen != ":443" {
 		t.Errorf("the example: %+v, %v", s, err)
 	}
@@ -256,7 +256,7 @@ func TestSettingsNameTheirMistakes(t *testing.T) {
 	}
 }
 
-func TestStrangersTakeNoTurnOfApprovers(t *testing.T) {
+func TestUnauthenticatedRequestsCannotStarveLoggedInApprovers(t *testing.T) {
 	s := newSite(t, nil)
 	bob := s.signedIn("bob")
 	for range maxUnauthenticated {

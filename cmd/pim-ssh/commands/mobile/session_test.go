@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestStrangerLearnsNothing(t *testing.T) {
+func TestUnauthenticatedVisitorSeesSameLoginPageForEveryPath(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	stranger := s.phone("mallory")
@@ -39,7 +39,7 @@ func TestStrangerLearnsNothing(t *testing.T) {
 	}
 }
 
-func TestSessionOutlivesARestartAndEndsAfterTwelveHours(t *testing.T) {
+func TestLoginSessionSurvivesAServerRestartButEndsAfterTwelveHours(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	bob := s.signedIn("bob")
@@ -57,7 +57,7 @@ func TestSessionOutlivesARestartAndEndsAfterTwelveHours(t *testing.T) {
 	wantText(t, bob.get(link), revokeButton)
 }
 
-func TestCookiesAreForThisHostAndEndAtSignOut(t *testing.T) {
+func TestCookiesAreHostOnlyAndClearedAtLogout(t *testing.T) {
 	s := newSite(t, nil)
 	bob := s.signedIn("bob")
 	cookies := bob.http.Jar.Cookies(must(url.Parse(string(brokertest.Page))))
@@ -83,7 +83,7 @@ func TestAnotherPasskeyInTheSameBrowserSignsInAsItsOwner(t *testing.T) {
 	wantText(t, p.get("/"), "carol", "!bob")
 }
 
-func TestBlockedOrDelistedPasskeyStopsAtOnce(t *testing.T) {
+func TestPasskeyStopsWorkingAsSoonAsItIsBlockedOrRemovedFromThePolicy(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	bob := s.signedIn("bob")
@@ -101,14 +101,14 @@ func TestBlockedOrDelistedPasskeyStopsAtOnce(t *testing.T) {
 	wantText(t, carol.tap("/sign-in", nil).Message, errUnlisted.Error())
 }
 
-func TestWrongClockOfThePageIsNamed(t *testing.T) {
+func TestLoginErrorMentionsClockIfMobileServerClockIsWrong(t *testing.T) {
 	s := newSite(t, nil)
 	bob := s.signedIn("bob")
 	s.skew.Store(600)
 	wantText(t, bob.tap("/sign-in", nil).Message, "clock")
 }
 
-func TestWithoutBrokersNothingIsShownAsCurrent(t *testing.T) {
+func TestMobileServerShowsNoStaleDataWhenBrokersAreDown(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	bob := s.signedIn("bob")

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestAndroidsEscapedOriginSignsInAndApproves(t *testing.T) {
+func TestAndroidPasskeyWorksEvenThoughItEscapesSlashesInItsOrigin(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	bob := s.phone("bob")
@@ -27,7 +27,7 @@ func TestAndroidsEscapedOriginSignsInAndApproves(t *testing.T) {
 }
 
 // The page has no button for these, but whoever controls it drafts what they like.
-func TestTapNeitherWithdrawsNorReturns(t *testing.T) {
+func TestPasskeyCannotWithdrawRequestOrReturnGrant(t *testing.T) {
 	s := newSite(t, func(doc *policy.Document) { brokertest.AddPasskeys(doc, "alice") })
 	granted, grant := s.fileRequest("db-admin", "INC-42 replica lag")
 	s.file(s.Approve("carol", granted, nil))
@@ -43,7 +43,7 @@ func TestTapNeitherWithdrawsNorReturns(t *testing.T) {
 	}
 }
 
-func TestKnownBrowserSignsInWithoutAStrangersTurn(t *testing.T) {
+func TestKnownBrowserCanLogInEvenWhileStrangersOverloadTheServer(t *testing.T) {
 	s := newSite(t, nil)
 	bob := s.signedIn("bob")
 	for range maxUnauthenticated {
@@ -54,7 +54,7 @@ func TestKnownBrowserSignsInWithoutAStrangersTurn(t *testing.T) {
 	}
 }
 
-func TestPolicysEndIsLoggedOnce(t *testing.T) {
+func TestPolicyExpiryWarningIsLoggedOnce(t *testing.T) {
 	s := newSite(t, nil)
 	warnings := 0
 	f := follower{newest: must(client.Open(client.Config{Dir: s.settings.State, Warn: func(string, ...any) { warnings++ },

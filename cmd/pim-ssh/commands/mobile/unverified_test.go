@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestGrantUnderAWithdrawnKeyIsUnverifiedAndCanBeRevoked(t *testing.T) {
+func TestGrantCanStillBeRevokedAfterItsOIDCSigningKeyIsWithdrawn(t *testing.T) {
 	github := issuertest.NewActions(t)
 	s := newSite(t, func(doc *policy.Document) {
 		doc.Issuers = map[statement.IssuerName]policy.Issuer{"github": {URL: github.URL, KeysURL: github.KeysURL, CA: github.CA}}

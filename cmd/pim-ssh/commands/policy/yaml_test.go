@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestTemplateIsSoundOnceKeysAreFilledIn, and not before.
-func TestTemplateIsSoundOnceKeysAreFilledIn(t *testing.T) {
+// TestPolicyTemplateIsValidOnlyOnceKeysAreFilledIn, and not before.
+func TestPolicyTemplateIsValidOnlyOnceKeysAreFilledIn(t *testing.T) {
 	if _, err := policyfile.Parse("policy.yaml", []byte(template)); err == nil {
 		t.Error("the template passes as it is: somebody will sign it by accident")
 	}

@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestReadAskCodeAcceptsTypedForms(t *testing.T) {
+func TestParseConfirmationCodeToleratesCaseSeparatorsAndLookalikes(t *testing.T) {
 	for typed, want := range map[string]statement.AskCode{
 		"k7m2-9qxt": "k7m29qxt", "K7M2 9QXT": "k7m29qxt", "k-7-m-2-9-q-x-t": "k7m29qxt", "oOiI-lL01": "00111101",
 		// a long s, whose capital is S

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestFindCommandReturnsTheFileThatSudoRuns(t *testing.T) {
+func TestCommandNameResolvesToTheSameFileThatSudoWouldRun(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"true", "mine"} {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o755); err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestOneActionRunsAtATimeAndFewAreRemembered(t *testing.T) {
+func TestWebUIRunsOneActionAtATimeAndLimitsActionHistory(t *testing.T) {
 	all := actions{byID: map[int]action{}}
 	for range maxActions + 1 {
 		id, begun := all.begin(action{})
@@ -22,7 +22,7 @@ func TestOneActionRunsAtATimeAndFewAreRemembered(t *testing.T) {
 	}
 }
 
-func TestTheWayBackToAFormHasNoCode(t *testing.T) {
+func TestLinkBackToFormOmitsTOTPCode(t *testing.T) {
 	got := backTo(form{view: "request", key: "id"}, url.Values{"id": {"r-a"}, "why": {"a&b"}, "totp": {"123456"}})
 	if want := "request?id=r-a&why=a%26b"; got != want {
 		t.Errorf("got %s, want %s", got, want)

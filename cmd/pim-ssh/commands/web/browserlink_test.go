@@ -17,7 +17,7 @@ func envOf(uid int, variables map[string]string) *cli.Env {
 	return &cli.Env{UID: uid, Getenv: func(name string) string { return variables[name] }}
 }
 
-func TestThreatOnlyTheOwnAccountFollowsTheBrowsersLinkAndOnlyOnce(t *testing.T) {
+func TestThreat_WebUILaunchLinkWorksOnceAndOnlyForSameUnixAccount(t *testing.T) {
 	listener, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestThreatOnlyTheOwnAccountFollowsTheBrowsersLinkAndOnlyOnce(t *testing.T) 
 	}
 }
 
-func TestTheBrowsersLinkExpires(t *testing.T) {
+func TestWebUILaunchLinkExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{}
 		if _, _, err := s.browserLink("linux", s.address()); err != nil || !s.ticket.isValid.Load() {
@@ -83,7 +83,7 @@ func TestTheBrowsersLinkExpires(t *testing.T) {
 	})
 }
 
-func TestOutsideLinuxTheBrowserGetsAPrivateFile(t *testing.T) {
+func TestBrowserIsLaunchedThroughAPrivateFileOnSystemsOtherThanLinux(t *testing.T) {
 	s := &server{env: envOf(os.Getuid(), map[string]string{"XDG_RUNTIME_DIR": t.TempDir()}), secret: "SECRET"}
 	link, remove, err := s.browserLink("darwin", s.address())
 	if err != nil {

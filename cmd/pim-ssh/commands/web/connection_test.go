@@ -11,7 +11,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-func TestAQuestionForReadsIsAskedOnceAndNeverBesideAnother(t *testing.T) {
+func TestSessionRenewalPromptsOnceAndNeverDuringAnotherPrompt(t *testing.T) {
 	var asked atomic.Int32
 	answer := make(chan error, 1)
 	k := &keyboard{makeSession: func() error {

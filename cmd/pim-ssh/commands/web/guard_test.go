@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestThreatTheLocalPageAnswersOnlyItsOwnAddressAndPages(t *testing.T) {
+func TestThreat_WebUIRefusesWrongSecretHostOrOrigin(t *testing.T) {
 	s := &server{at: netip.MustParseAddrPort("127.0.0.1:4711"), secret: "SECRET"}
 	guarded := s.guard(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, err := io.ReadAll(r.Body); err != nil {

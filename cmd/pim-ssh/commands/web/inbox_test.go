@@ -8,7 +8,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestflow"
 )
 
-func TestPagesSayThatNothingWaitsOnlyIfEverythingWasRead(t *testing.T) {
+func TestWebInboxIsShownAsEmptyOnlyIfEveryListLoaded(t *testing.T) {
 	for _, unread := range [][]string{nil, {"cannot list access reviews"}} {
 		pages := map[string]any{"overview": overviewPage{Unread: unread}, "inbox": inboxPage{Inbox: requestflow.Inbox{Unread: unread}}}
 		for name, data := range pages {

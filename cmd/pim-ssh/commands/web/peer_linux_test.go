@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestThreatTheLocalPageClosesAnotherAccountsConnection(t *testing.T) {
+func TestThreat_WebUIClosesConnectionFromAnotherUnixAccount(t *testing.T) {
 	for uid, answers := range map[int]bool{os.Getuid(): true, os.Getuid() + 1: false} {
 		listener, err := net.Listen("tcp4", "127.0.0.1:0")
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/layout"
 )
 
-func TestASilentHostsModeIsShownAsLastReported(t *testing.T) {
+func TestWebUIMarksModeOfOfflineHostAsLastReported(t *testing.T) {
 	const reported = statement.Time(1_800_000_000)
 	now := reported.Add(3 * statement.Day)
 	for _, isFresh := range []bool{true, false} {

@@ -66,7 +66,7 @@ func shown(t *testing.T, out string) []string {
 	return lines
 }
 
-func TestAScreenObeysColoursMovesAndErasing(t *testing.T) {
+func TestScreenEmulatesColoursCursorMovesAndErasing(t *testing.T) {
 	for written, want := range map[string]string{
 		"a\r\nb\r\nc\r\nd\r\ne":                     "a/b/c/d/e",
 		"0123456789ab":                              "0123456789/ab",
@@ -108,7 +108,7 @@ func linesOf(columns int, parts ...string) (all []string) {
 	return all
 }
 
-func TestLinesKeepWhatWasOverwritten(t *testing.T) {
+func TestTranscriptKeepsTextThatWasOverwrittenOnScreen(t *testing.T) {
 	for written, want := range map[string]string{
 		"a\r\n\r\n\x1b[31mb\x1b[0m\tc":               "a//b\tc",
 		"$ rm -x\b\x1b[K\b\x1b[K-f\r\n":              "~$ rm -x/$ rm -f",
@@ -128,7 +128,7 @@ func TestLinesKeepWhatWasOverwritten(t *testing.T) {
 	}
 }
 
-func TestALineWithoutEndIsPassedOnInParts(t *testing.T) {
+func TestOverlongOutputLineIsSplitAtMaximumLength(t *testing.T) {
 	for _, opening := range []string{"", "\x1b]", "\x1b["} {
 		lines := linesOf(80, opening, strings.Repeat("1", 5*maxLine))
 		if len(lines) < 5 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > maxLine }) {

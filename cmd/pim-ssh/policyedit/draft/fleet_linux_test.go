@@ -34,7 +34,7 @@ func (d drafted) roles() string {
 	return strings.Join(all, "; ")
 }
 
-func TestDraftOfAFleet(t *testing.T) {
+func TestDraftedPolicyHasRolesAndUsersForEachHostsStandingAccess(t *testing.T) {
 	shared := func(host, account string, comments ...string) hostprivileges.Host {
 		return hostWith(host, rules(account, "ALL", "ALL"), hostprivileges.Account{Name: account, UID: 1000, Keys: keysOf(comments...)})
 	}
@@ -80,7 +80,7 @@ func TestDraftOfAFleet(t *testing.T) {
 	}
 }
 
-func TestDraftExemptsKeysWithAForcedCommand(t *testing.T) {
+func TestDraftedPolicyExemptsKeysThatHaveAForcedCommand(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		comment      string
 		options      []string

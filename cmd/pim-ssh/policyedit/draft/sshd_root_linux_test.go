@@ -11,7 +11,7 @@ import (
 )
 
 // The draft gives alice the account root exactly where the real sshd gives her key all of it.
-func TestDraftReadsKeysAsSSHDDoes(t *testing.T) {
+func TestDraftedPolicyAllowsALoginExactlyWhereSSHDAcceptsTheKey(t *testing.T) {
 	const keys = "/run/home/root/.ssh/authorized_keys"
 	for sentence, c := range map[string]struct {
 		config, lines, prepare string // KEY is alice's; lines is KEY unless it says otherwise

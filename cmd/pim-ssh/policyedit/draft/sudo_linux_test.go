@@ -77,7 +77,7 @@ func (m machine) refusedBySudo(permissions []permission) string {
 	return m.run(script)
 }
 
-func TestDraftReadsSudoersAsSudoDoes(t *testing.T) {
+func TestDraftedPolicyInterpretsSudoersAsSudoDoes(t *testing.T) {
 	const a, b = "/run/bin/a x", "/run/bin/b -v"
 	for sentence, c := range map[string]struct {
 		sudoers, included string // $A and $B are commands
@@ -144,7 +144,7 @@ func TestDraftReadsSudoersAsSudoDoes(t *testing.T) {
 	}
 }
 
-func TestDraftSkipsTheFilesThatSudoSkips(t *testing.T) {
+func TestDraftedPolicyIgnoresTheSudoersFilesThatSudoIgnores(t *testing.T) {
 	m := newMachine(t)
 	for _, name := range []string{"read", "a.conf", "backup~", "writable", "foreign"} {
 		m.write("/etc/sudoers.d/"+name, "alice ALL=/run/bin/a "+strings.TrimSuffix(name, "~")+"\n", 0o440)
@@ -255,7 +255,7 @@ func (g generator) plainRules() string {
 }
 
 // The real sudo allows all that a draft gives, and most drafts give something.
-func TestDraftNeverGivesMoreThanSudo(t *testing.T) {
+func TestDraftedPolicyNeverAllowsMoreThanOriginalSudoers(t *testing.T) {
 	t.Parallel()
 	files := *sudoersFiles
 	if !soak.On {

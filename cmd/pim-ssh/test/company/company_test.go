@@ -28,7 +28,7 @@ var (
 // seedsForAllPairs is the number of seeds from which a run must have covered every sequence of two step kinds.
 const seedsForAllPairs = 300
 
-func TestCompany(t *testing.T) {
+func TestSimulatedCompanyStaysConsistentThroughAYearOfRandomOperations(t *testing.T) {
 	program := brokerWithCompanyClock(t)
 	if os.Getenv("COMPANY_HAS_OWN_NETWORK") != "" {
 		setUpOwnNetwork(t)
@@ -137,7 +137,7 @@ var (
 // also gets its own network namespace, so that steps can cut links.
 func playAndShrink(t *testing.T, program string, steps []string) (reached []string, err error) {
 	play := func(steps []string) (string, error) {
-		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestCompany$", "-test.timeout=15m",
+		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestSimulatedCompanyStaysConsistentThroughAYearOfRandomOperations$", "-test.timeout=15m",
 			"-steps= "+strings.Join(steps, " "))
 		cmd.Env = append(os.Environ(), "COMPANY_BROKER="+program, "COMPANY_HAS_OWN_NETWORK=y", "GOMAXPROCS=1", "GOGC=400")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}

@@ -142,7 +142,7 @@ func (c incident) followRunbook(afterSnapshot bool) {
 
 const namesTheRestore = "pim-brokerd export .*pim-ssh cluster restore"
 
-func TestBrokersGoBackToASnapshot(t *testing.T) {
+func TestBrokerDiskRollbackIsDetectedAndRecoverable(t *testing.T) {
 	program := brokerWithCompanyClock(t)
 	t.Run("the only broker", func(t *testing.T) {
 		c, dave := smallDeployment(t, program, "b1")
@@ -247,7 +247,7 @@ func (c incident) wantJobToFailAfter(pattern string) {
 	}
 }
 
-func TestARestoreNeedsAReasonIfAHostDisputesTheBackup(t *testing.T) {
+func TestRestoreNeedsAReasonIfAHostSawEventsThatTheBackupLacks(t *testing.T) {
 	c, dave := smallDeployment(t, brokerWithCompanyClock(t), "b1")
 	c.reportFalseCheckpoint(c.hosts["db1"])
 	dave.do("cluster backup file --to %s", c.backupTo)
@@ -256,7 +256,7 @@ func TestARestoreNeedsAReasonIfAHostDisputesTheBackup(t *testing.T) {
 	dave.do(restore + " --despite broken")
 }
 
-func TestAHostCannotPreventBackups(t *testing.T) {
+func TestHostDisputingAuditLogCannotPreventBackups(t *testing.T) {
 	c, _ := newIncident(t, brokerWithCompanyClock(t))
 	c.setUp(false)
 	c.reportFalseCheckpoint(c.hosts["db1"])
@@ -300,7 +300,7 @@ func (c incident) reportFalseCheckpoint(h *companyHost) {
 	delete(c.hosts, h.name)
 }
 
-func TestBrokerClockJumps(t *testing.T) {
+func TestBrokerClockJumpIsReportedAndRecoverable(t *testing.T) {
 	program := brokerWithCompanyClock(t)
 	for name, ahead := range map[string]time.Duration{"hours ahead": 9 * time.Hour, "a year ahead": 365 * day} {
 		t.Run(name, func(t *testing.T) {
@@ -379,7 +379,7 @@ func TestBrokerClockJumps(t *testing.T) {
 	})
 }
 
-func TestAnArchivedPeriodIsFoundBehindEventsThatAWrongClockDated(t *testing.T) {
+func TestArchiveSearchByDateWorksDespiteMisdatedEvents(t *testing.T) {
 	c, _ := newIncident(t, brokerWithCompanyClock(t))
 	c.setUp(false)
 	const ahead = 20 * day
@@ -420,7 +420,7 @@ func TestAnArchivedPeriodIsFoundBehindEventsThatAWrongClockDated(t *testing.T) {
 	}
 }
 
-func TestJoinWithAWrongClock(t *testing.T) {
+func TestJoinErrorShowsBothTimesIfClockIsWrong(t *testing.T) {
 	c, codes := newIncident(t, brokerWithCompanyClock(t), "b1")
 	dave := c.as("dave")
 	bothClocks := regexp.MustCompile(`\d\d:\d\d.*(clock shows .*\d\d:\d\d|\d\d:\d\d.* by the broker's clock)`)

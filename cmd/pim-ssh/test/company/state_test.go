@@ -284,7 +284,8 @@ func (c *company) read(path string) string {
 	return string(data)
 }
 
-// markReached prints that an outcome occurred. TestCompany counts these lines to check what the seeds have covered.
+// markReached prints that an outcome occurred. TestSimulatedCompanyStaysConsistentThroughAYearOfRandomOperations counts
+// these lines to check what the seeds have covered.
 func (c *company) markReached(outcome string) { fmt.Println("reached:", outcome) }
 
 // trace adds a line to the transcript that is printed if the test fails.

@@ -12,7 +12,7 @@ import (
 )
 
 // The attacker has the disk, the identity and the log key of b2.
-func TestAnOwnedBrokerAmongThreeIsNamed(t *testing.T) {
+func TestAuditIdentifiesOneCompromisedBrokerOfThree(t *testing.T) {
 	three := startThreeBrokers(t)
 	honest := three.newAuditLog()
 	before := len(honest.leaves)

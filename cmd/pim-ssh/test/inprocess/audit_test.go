@@ -15,7 +15,7 @@ import (
 )
 
 // One byte of a copy is wrong at a time. The random source has a fixed seed.
-func TestVerifyNamesEachOfAThousandFlippedBytes(t *testing.T) {
+func TestAuditVerifyDetectsEachRandomlyCorruptedByte(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	frank := s.user("frank")
 	dir := filepath.Join(t.TempDir(), "copy")
@@ -69,7 +69,7 @@ func TestAuditWaitsForABrokerThatJustStarted(t *testing.T) {
 }
 
 // The brokers rewrite or truncate their records between two audits.
-func TestAuditDetectsARecordRewrittenSinceTheLastOne(t *testing.T) {
+func TestAuditDetectsLogRewrittenSincePreviousAudit(t *testing.T) {
 	t.Parallel()
 	three := startThreeBrokers(t)
 	honest := three.newAuditLog()
@@ -104,7 +104,7 @@ func TestAuditDetectsARecordRewrittenSinceTheLastOne(t *testing.T) {
 }
 
 // A record of rules 4 has one text that no person signed: why a statement was refused.
-func TestAuditEscapesTheTextOfRecords(t *testing.T) {
+func TestAuditEscapesControlCharactersInEventText(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	frank := s.user("frank")
 	dir := filepath.Join(t.TempDir(), "copy")
@@ -129,7 +129,7 @@ func TestAuditEscapesTheTextOfRecords(t *testing.T) {
 	}
 }
 
-func TestVerifySuggestsARestoreOnlyIfTheBrokersAgree(t *testing.T) {
+func TestRewrittenAuditLogIsBlamedOnARestoreOnlyIfAllBrokersAgree(t *testing.T) {
 	three := startThreeBrokers(t)
 	frank := three.user("frank")
 	honest := three.newAuditLog()

@@ -70,7 +70,7 @@ func (g closedGrant) wantInAudit(t *testing.T, command string, texts ...string) 
 	return out
 }
 
-func TestEveryAuditViewTellsACommandFromAShell(t *testing.T) {
+func TestAuditViewsDistinguishOneCommandGrantFromShellAccess(t *testing.T) {
 	g, _ := newCommandGrant(t, clitest.CommandLogin, clitest.CommandStart, clitest.CommandExit(3))
 	quoted := strconv.Quote(clitest.ApprovedText)
 	for _, command := range []string{"list", "show " + g.id} {

@@ -43,7 +43,7 @@ func (b *auditLog) appendNewerEvent() {
 	b.leaves = append(b.leaves, fmt.Appendf(nil, `{"v":1,"index":%d,"kind":"GrantPaused"}`, len(b.leaves)))
 }
 
-func TestEveryReaderAsksForAnUpgrade(t *testing.T) {
+func TestAuditCommandsAskForUpgradeIfLogHasNewerFormat(t *testing.T) {
 	for name, appendNewer := range map[string]func(*auditLog){"rules": (*auditLog).appendNewerRules, "event": (*auditLog).appendNewerEvent} {
 		t.Run(name, func(t *testing.T) {
 			three := startThreeBrokers(t)
@@ -63,7 +63,7 @@ func TestEveryReaderAsksForAnUpgrade(t *testing.T) {
 }
 
 // A search with an index does not read the event that raised the rules.
-func TestReadersAskForAnUpgradeIfBrokersReportNewerRules(t *testing.T) {
+func TestAuditAndBackupCommandsAskForAnUpgradeIfBrokersAreNewer(t *testing.T) {
 	g := newClosedGrant(t)
 	g.rules = event.Rules + 1
 	wantTooOld(t, g.frank, 1, "audit", "grants", "--person", "alice")
@@ -73,7 +73,7 @@ func TestReadersAskForAnUpgradeIfBrokersReportNewerRules(t *testing.T) {
 	wantTooOld(t, g.user("dave"), 1, "cluster", "backup", filepath.Join(t.TempDir(), "backup"), "--to", key.Recipient().String())
 }
 
-func TestANewerEventDoesNotHideThatLogsDiffer(t *testing.T) {
+func TestAuditFailsOnDivergentLogsEvenIfOneHasNewerFormat(t *testing.T) {
 	three := startThreeBrokers(t)
 	honest, padded, grant := three.withoutErin()
 	three.publishAll(honest)
@@ -86,7 +86,7 @@ func TestANewerEventDoesNotHideThatLogsDiffer(t *testing.T) {
 	}
 }
 
-func TestANewerPolicyAsksForAnUpgrade(t *testing.T) {
+func TestCLIAsksForUpgradeIfPolicyFormatIsNewer(t *testing.T) {
 	g := newClosedGrant(t)
 	_, fields, _ := bytes.Cut(g.revise(g.chain, func(*policy.Document) {}).Payload, []byte(","))
 	payload := fmt.Appendf(nil, `{"v":%d,"new_setting":true,%s`, policy.Version+1, fields)
@@ -98,7 +98,7 @@ func TestANewerPolicyAsksForAnUpgrade(t *testing.T) {
 	}
 }
 
-func TestNewerEvidenceAsksForAnUpgrade(t *testing.T) {
+func TestCLIAsksForUpgradeIfEvidenceFormatIsNewer(t *testing.T) {
 	g := newClosedGrant(t)
 	dir := g.writeEvidence(t)
 	path := filepath.Join(dir, "manifest.json")

@@ -57,7 +57,7 @@ func (three *threeBrokers) publishAll(log *auditLog) {
 	}
 }
 
-func TestOneBrokerAmongThreeHidesNoGrant(t *testing.T) {
+func TestOneBrokerOfThreeCannotHideGrantFromAudit(t *testing.T) {
 	three := startThreeBrokers(t)
 	honest, padded, grant := three.withoutErin()
 	three.publishAll(honest)
@@ -73,7 +73,7 @@ func TestOneBrokerAmongThreeHidesNoGrant(t *testing.T) {
 	}
 }
 
-func TestAllBrokersHideNoGrantThatAnEarlierAuditSaw(t *testing.T) {
+func TestColludingBrokersCannotHideGrantSeenByEarlierAudit(t *testing.T) {
 	three := startThreeBrokers(t)
 	honest, padded, grant := three.withoutErin()
 	three.publishAll(honest)
@@ -99,7 +99,7 @@ func indexOf(events ...uint64) http.HandlerFunc {
 	}
 }
 
-func TestOneBrokersIndexHidesNoGrant(t *testing.T) {
+func TestOneBrokersFalseSearchIndexCannotHideGrantFromAudit(t *testing.T) {
 	three := startThreeBrokers(t)
 	honest, _, _ := three.withoutErin()
 	three.publishAll(honest)
@@ -120,7 +120,7 @@ func TestOneBrokersIndexHidesNoGrant(t *testing.T) {
 	}
 }
 
-func TestEveryVerdictNamesABrokerThatWasNotCompared(t *testing.T) {
+func TestAuditVerdictsNameUnreachableBroker(t *testing.T) {
 	three := startThreeBrokers(t)
 	log := three.newAuditLog()
 	three.publishAll(log)

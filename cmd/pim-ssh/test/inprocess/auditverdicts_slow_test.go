@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/protocol/verdict"
 )
 
-func TestEveryReadingCommandGivesTheSameVerdict(t *testing.T) {
+func TestAllAuditCommandsGiveSameVerdictForSameLog(t *testing.T) {
 	commands := []struct {
 		line, forJSON string
 		released      int // the exit code that takes the place of 0 without --require-complete

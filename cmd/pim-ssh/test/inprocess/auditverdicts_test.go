@@ -92,7 +92,7 @@ func verdictsIn(text string) (states []verdict.State) {
 	return slices.Compact(states)
 }
 
-func TestListsInJSONHaveOnlyRowsUnlessAskedForTheVerdict(t *testing.T) {
+func TestAuditJSONOmitsTheVerificationResultUnlessItIsRequested(t *testing.T) {
 	g := newClosedGrant(t)
 	for command, rows := range map[string]int{"grants": 1, "verify": 3} {
 		if out, stderr, code := g.frank.Run("audit", command, "--json"); code != 0 || strings.Count(out, "\n") != rows {
@@ -108,7 +108,7 @@ func TestListsInJSONHaveOnlyRowsUnlessAskedForTheVerdict(t *testing.T) {
 	}
 }
 
-func TestAnAlteredCopyFailsAndTheHintReadsTheSameFiles(t *testing.T) {
+func TestEveryAuditCommandFailsOnATamperedCopyOfTheAuditLog(t *testing.T) {
 	g := newClosedGrant(t)
 	g.alterLogs(t)
 	dir := g.dirs["b1"]
@@ -122,7 +122,7 @@ func TestAnAlteredCopyFailsAndTheHintReadsTheSameFiles(t *testing.T) {
 	}
 }
 
-func TestAScriptCanTellTheWrongDeploymentFromAnAlteredFolder(t *testing.T) {
+func TestEvidenceOfWrongDeploymentFailsWithDistinctErrorCode(t *testing.T) {
 	g := newClosedGrant(t)
 	folder := g.writeEvidence(t)
 	other := statement.HashOf([]byte("another deployment")).String()
@@ -134,7 +134,7 @@ func TestAScriptCanTellTheWrongDeploymentFromAnAlteredFolder(t *testing.T) {
 	}
 }
 
-func TestVerifyDoesNotCallARefusedRevocationARequest(t *testing.T) {
+func TestAuditVerifyDoesNotReportRefusedRevocationAsRequest(t *testing.T) {
 	if out, stderr, code := newClosedGrant(t).frank.Run("audit", "verify"); code != 0 ||
 		!strings.Contains(stderr, "1 signed message that the brokers refused") {
 		t.Errorf("exit %d\n%s%s", code, out, stderr)

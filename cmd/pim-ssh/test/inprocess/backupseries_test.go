@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-func TestBackupsAddToTheOneBefore(t *testing.T) {
+func TestBackupSeriesIsIncremental(t *testing.T) {
 	three := startThreeBrokers(t)
 	dave := three.user("dave")
 	b := three.newAuditLog()

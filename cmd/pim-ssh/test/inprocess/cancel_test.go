@@ -9,7 +9,7 @@ import (
 )
 
 // A user can give up a grant even if the broker's view of it does not verify, and so does not say what it is.
-func TestCancelByWholeIDNeedsNoVerifiedRequest(t *testing.T) {
+func TestCancellingByFullIDWorksEvenIfTheRequestFailsVerification(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})}
 	o.showRequest = func(broker.Dossier) any { return api.RequestView{} }

@@ -15,7 +15,7 @@ import (
 
 // A hostile broker answers with another report than the one that alice typed the code of. confirm accepts only a fresh
 // one that the enrolled host signed for her account.
-func TestThreatPhishingOnlyTheHostsOwnWordIsShown(t *testing.T) {
+func TestThreat_ConfirmCommandAcceptsOnlyAFreshReportSignedByAnEnrolledHost(t *testing.T) {
 	s := newDeployment(t, "b1:7443")
 	alice := s.connection("alice")
 	hosts := s.hosts(s.enrolments...)

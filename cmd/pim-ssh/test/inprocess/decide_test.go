@@ -21,7 +21,7 @@ func (s *deployment) body(p statement.Proof) statement.Body {
 
 // A broker can say that a request waits for more approvals than its signed statements need. Nothing else that it says
 // changes the state.
-func TestUnverifiedStateOnlyDelays(t *testing.T) {
+func TestBrokerThatLiesAboutARequestsStateCanOnlyMakeItLookPending(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	request := s.request("alice", func(*statement.Request) {})
 	yes := s.decision("bob", statement.Approve, request)
@@ -60,7 +60,7 @@ func TestUnverifiedStateOnlyDelays(t *testing.T) {
 
 func inTwoDays() time.Time { return time.Now().Add(48 * time.Hour) }
 
-func TestCheckMayDecide(t *testing.T) {
+func TestOnlyAnApproverOtherThanTheRequesterMayDecideARequest(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	request := s.request("bob", func(r *statement.Request) { r.Role = "root" })
 	r, err := s.read("bob", broker.Dossier{Request: request})

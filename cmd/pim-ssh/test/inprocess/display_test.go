@@ -51,7 +51,7 @@ var misleading = map[string]func(*statement.Request){
 
 // Each request is rendered as an approver sees it, and compared with testdata/display, which a person has read. No
 // unsafe rune is printed, and nothing that was signed is hidden.
-func TestMisleadingDisplay(t *testing.T) {
+func TestMisleadingRequestsAreShownEscapedAndInFull(t *testing.T) {
 	for name, change := range misleading {
 		t.Run(name, func(t *testing.T) {
 			s := newDeployment(t, "127.0.0.1:1")
@@ -105,7 +105,7 @@ func (s *deployment) card(change func(*statement.Request)) string {
 }
 
 // Person, role, hosts, duration, rights and key come from signed bytes and the policy.
-func TestApproverSeesWhatIsSigned(t *testing.T) {
+func TestApproverSeesDetailsFromSignedRequestAndPolicy(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	shown := s.card(func(r *statement.Request) { r.Ticket = "INC-42" })
 	for _, want := range []string{

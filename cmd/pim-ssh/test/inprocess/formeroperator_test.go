@@ -93,7 +93,7 @@ func (o formerOperator) wantRealHosts(what string, u *clitest.User) {
 
 const tenYears = 3650 * statement.Day
 
-func TestThreatTokenOfAFormerOperator(t *testing.T) {
+func TestThreat_ClientIgnoresHostTokensForgedByFormerOperator(t *testing.T) {
 	o := startFormerOperator(t)
 	db1 := o.enrolments[0]
 	away := o.user("erin")
@@ -126,7 +126,7 @@ func TestThreatTokenOfAFormerOperator(t *testing.T) {
 
 // Pins decide for everybody: for somebody who only ever hears the lying broker, for somebody who took a false host
 // before, and for somebody who missed that a host was replaced.
-func TestThreatPinnedHostsOfAFormerOperator(t *testing.T) {
+func TestThreat_HostsListedInThePolicyOverrideThoseForgedByAFormerOperator(t *testing.T) {
 	o := startFormerOperator(t)
 	replaced := o.enrolments[0]
 	db1 := o.enrolNewer("db1")
@@ -147,7 +147,7 @@ func TestThreatPinnedHostsOfAFormerOperator(t *testing.T) {
 	}
 }
 
-func TestARejectedRemovalIsNotPinned(t *testing.T) {
+func TestListingHostsInThePolicyFailsIfAHostsRemovalIsNotTrusted(t *testing.T) {
 	o := startFormerOperator(t)
 	o.replaceOperator()
 	steward := o.user("dave")

@@ -12,7 +12,7 @@ import (
 
 // An old token still verifies, also one that was stolen or whose operator has left. A broker that shows a host enrolled
 // with it, after it showed none for a while, does not change where anybody's ssh goes.
-func TestThreatHostileBrokerCannotReplaceAHost(t *testing.T) {
+func TestThreat_HostileBrokerCannotReplaceAHost(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	once := clitest.NewKey(t)
 	thief := clitest.NewKey(t)
@@ -58,7 +58,7 @@ func (s *deployment) keyReport(identity, key ed25519.PrivateKey, sequence uint64
 
 // Only the enrolled machine reports the keys of its sshd. The newest report stays, also when a broker shows an older
 // one or none.
-func TestThreatHostileBrokerCannotAddAHostKey(t *testing.T) {
+func TestThreat_HostileBrokerCannotAddAHostKey(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	identity := o.machines["db1"]
 	thief := clitest.NewKey(t)
@@ -111,7 +111,7 @@ func (s *deployment) enrolNewer(name statement.HostName) statement.Proof {
 
 // known-hosts prints a host until an operator has signed the removal of this machine. After that it never prints this
 // machine again.
-func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
+func TestThreat_HostileBrokerCannotRemoveAHost(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	foreign := newDeployment(t, "127.0.0.1:1")
 	removal := func(s *deployment, person statement.Person, identity ed25519.PrivateKey,

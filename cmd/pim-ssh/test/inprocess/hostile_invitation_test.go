@@ -202,7 +202,7 @@ func (p *proxiedBroker) forged(after policy.Chain, key statement.Key) statement.
 	return proof
 }
 
-func TestNobodyBetweenThemCanSwapAnInvitedUsersKeyOrPolicy(t *testing.T) {
+func TestManInTheMiddleCannotSwapInvitedUsersKeyOrPolicy(t *testing.T) {
 	t.Parallel()
 	p := startProxiedBroker(t)
 	line := p.invite("hana")
@@ -253,7 +253,7 @@ func TestNobodyBetweenThemCanSwapAnInvitedUsersKeyOrPolicy(t *testing.T) {
 	}
 }
 
-func TestAnExpiredLineAddsNobodyButAnAnsweredOneContinues(t *testing.T) {
+func TestExpiredJoinCodeAddsNoUserUnlessRedeemedInTime(t *testing.T) {
 	t.Parallel()
 	p := startProxiedBroker(t)
 	tomorrow := func() time.Time { return time.Now().Add(25 * time.Hour) }
@@ -279,7 +279,7 @@ func TestAnExpiredLineAddsNobodyButAnAnsweredOneContinues(t *testing.T) {
 	}
 }
 
-func TestAReplyThatIsNoKeyOfTheUserCancelsTheLine(t *testing.T) {
+func TestJoinCodeIsCancelledIfInviteeSendsAnInvalidOrAnotherUsersKey(t *testing.T) {
 	t.Parallel()
 	p := startProxiedBroker(t)
 	brokers, err := api.NewClient(api.Config{Policy: p.chain.Current()})

@@ -22,7 +22,7 @@ func startBrokerOfTwoStewards(t *testing.T) *hostileBroker {
 	return o
 }
 
-func TestThreatABrokerAltersNoProposal(t *testing.T) {
+func TestThreat_BrokerCannotAlterPolicyProposal(t *testing.T) {
 	o := startBrokerOfTwoStewards(t)
 	gwen := o.user("gwen")
 	honest := o.revise(o.chain, func(doc *policy.Document) { doc.Auditors = []statement.Person{"carol"} })
@@ -53,7 +53,7 @@ func TestThreatABrokerAltersNoProposal(t *testing.T) {
 }
 
 // The broker hides dave's proposal from gwen until she has made her own, and then asks each to complete the other's.
-func TestThreatABrokerGetsNoForkSignedUnawares(t *testing.T) {
+func TestThreat_BrokerCannotTrickStewardIntoSigningPolicyFork(t *testing.T) {
 	o := startBrokerOfTwoStewards(t)
 	o.proposals = &api.Proposals{Rules: 6}
 	gwen := o.user("gwen")

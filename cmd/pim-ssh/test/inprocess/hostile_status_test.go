@@ -57,7 +57,7 @@ func startHostileCluster(t *testing.T, says any) *hostileCluster {
 	return o
 }
 
-func TestClusterStatusIsEscaped(t *testing.T) {
+func TestClusterStatusEscapesTextFromHostileBroker(t *testing.T) {
 	const evil = "\x1b[2J\x1b]0;owned\x07\r\nb9  voter, leads  yes"
 	o := startHostileCluster(t, api.Cluster{Leader: "b1", AnsweredBy: "b1", Rules: 2, Brokers: []api.BrokerView{{
 		Name: "b1", Membership: api.Membership(evil), Reachable: true, Version: evil, Why: evil,
@@ -73,7 +73,7 @@ func TestClusterStatusIsEscaped(t *testing.T) {
 
 // The broker shows a wrong disk. The statement that dave signs still names the broker that he typed, with a disk that
 // no member has.
-func TestClusterRemoveNamesTheTypedBroker(t *testing.T) {
+func TestLyingBrokerCannotTrickAnOperatorIntoRemovingAnotherBroker(t *testing.T) {
 	const lie statement.Disk = "00112233445566778899aabbccddeeff"
 	o := startHostileCluster(t, api.Cluster{Leader: "b1", AnsweredBy: "b1", Rules: 2, Brokers: []api.BrokerView{
 		{Name: "b1", Membership: api.MembershipVoter, Disk: lie},
@@ -89,7 +89,7 @@ func TestClusterRemoveNamesTheTypedBroker(t *testing.T) {
 }
 
 // A broker has to prove an identity that the pinned policy lists, before it gets a byte of a statement.
-func TestWrongBrokerKeyIsRefused(t *testing.T) {
+func TestClientSendsNothingToABrokerWhoseKeyIsNotInThePolicy(t *testing.T) {
 	o := startHostileBroker(t, func(s *deployment) ed25519.PrivateKey { return clitest.NewKey(s.t) })
 	out, stderr, code := o.user("alice").Run("account", "whoami")
 	if code != 69 || out != "" {

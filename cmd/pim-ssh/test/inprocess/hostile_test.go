@@ -84,7 +84,7 @@ func TestHostileBrokersCertificateIsNotLoaded(t *testing.T) {
 }
 
 // The broker answers with another request than the approver asked for.
-func TestHostileBrokersDossierIsRefused(t *testing.T) {
+func TestApproverRejectsSubstitutedRequestFromHostileBroker(t *testing.T) {
 	for name, c := range map[string]struct {
 		lie  func(o *hostileBroker, honest broker.Dossier) any
 		want string
@@ -125,7 +125,7 @@ func TestHostileBrokersDossierIsRefused(t *testing.T) {
 }
 
 // The dossier is honest, and the summary beside it is not. It also has escape sequences.
-func TestHostileBrokersViewIsNotShown(t *testing.T) {
+func TestHostileBrokersFalseRequestSummaryIsNotShown(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	o.approvers = nil
 	honest := o.request("alice", func(*statement.Request) {})
@@ -174,7 +174,7 @@ func TestHostileBrokersErrorIsEscaped(t *testing.T) {
 	}
 }
 
-func TestHostileBrokerCannotShowItsOwnPolicy(t *testing.T) {
+func TestClientRejectsForgedPolicyFromHostileBroker(t *testing.T) {
 	other := newDeployment(t, "127.0.0.1:1")
 	for name, c := range map[string]struct {
 		shown func(o *hostileBroker) []statement.Proof
@@ -265,7 +265,7 @@ func TestForkedPolicyStopsRequests(t *testing.T) {
 }
 
 // The labels of a host come from the operator's token.
-func TestHostileBrokerCannotWidenLabels(t *testing.T) {
+func TestHostileBrokerCannotAddHostsToLabelSelection(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	foreign := newDeployment(t, "127.0.0.1:1")
 	o.hosts = []statement.Proof{foreign.enrol("db1", map[string]string{"tier": "db"}),

@@ -9,7 +9,7 @@ import (
 )
 
 // This broker lists requests, but not everything else that may wait for a steward.
-func TestAnInboxThatIsPartlyUnreadIsNotCalledEmpty(t *testing.T) {
+func TestInboxIsNotReportedEmptyIfPartFailsToLoad(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})} // dave cannot decide it
 	_, stderr, code := o.user("dave").Run("inbox")

@@ -9,7 +9,7 @@ import (
 )
 
 // The signatures prove a grant, but brokers waited for the approval that a hook demanded until the window was over.
-func TestAHeldRequestThatMissedItsWindowWasNeverAGrant(t *testing.T) {
+func TestRequestIsNotShownAsAGrantIfItsWindowEndedWhileStillPending(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	end := s.now().Add(7200)
 	request := s.request("alice", func(r *statement.Request) { r.At = end.Add(-r.Duration) })

@@ -11,7 +11,7 @@ import (
 )
 
 // The file that dave is to sign was begun by mallory, who is no steward.
-func TestPolicySignRefusesASignatureOfNoSteward(t *testing.T) {
+func TestPolicySignRefusesFileSignedByNonSteward(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	dave := s.user("dave")
 	partial, err := client.FormatChainFile(append(s.chain.Proofs(), s.revisionSignedByMallory()))

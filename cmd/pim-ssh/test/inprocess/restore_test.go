@@ -105,7 +105,7 @@ func TestRestoreUsesTheOperatorsClock(t *testing.T) {
 }
 
 // The operator has a revision that was signed after the backup.
-func TestRestoreUsesTheNewestPinnedPolicy(t *testing.T) {
+func TestRestoreUsesOperatorsPolicyIfNewerThanBackup(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	b := s.newAuditLog()
 	first := s.chain
@@ -133,7 +133,7 @@ func TestRestoreUsesTheNewestPinnedPolicy(t *testing.T) {
 }
 
 // After the backup the rules were raised, and a revision was signed that needs them.
-func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
+func TestRestoreRaisesTheClusterVersionIfThePolicyNeedsIt(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	b := s.newAuditLogWithRules(event.OldestRules)
 	next, err := s.chain.Advance(s.revise(s.chain, func(doc *policy.Document) {
@@ -179,7 +179,7 @@ func TestRestoreWarnsOfOldRules(t *testing.T) {
 }
 
 // A host of 0.3.0 works under rules 7, and must be able to read the restore too.
-func TestRestoreHasTheEndOfItsBackupInAFieldIfEveryoneReadsThat(t *testing.T) {
+func TestRestoreMessageUsesTheNewFormatOnlyIfAllHostsCanReadIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		rules   int
 		db1     string // its version; the other hosts have 0.4.0
@@ -219,7 +219,7 @@ func TestRestoreHasTheEndOfItsBackupInAFieldIfEveryoneReadsThat(t *testing.T) {
 }
 
 // Brokers showed dave another record before than the one that they gave him for the backup.
-func TestRestoreRefusesABackupThatContradictsWhatWasSeen(t *testing.T) {
+func TestRestoreRefusesBackupThatContradictsSavedCheckpoint(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	b := s.newAuditLog()
 	seen := b.fork(len(b.leaves))
@@ -329,7 +329,7 @@ func TestRestoreRefusesAForgedBackup(t *testing.T) {
 }
 
 // b2 is hostile and shows the longest record. The backup has that of b1 or b3.
-func TestBackupUsesASoundRecord(t *testing.T) {
+func TestBackupSkipsBrokerWhoseAuditLogFailsVerification(t *testing.T) {
 	three := startThreeBrokers(t)
 	honest := three.newAuditLog()
 	forged := honest.fork(len(honest.leaves) - 2)

@@ -90,7 +90,7 @@ func auditors(people ...statement.Person) func(*policy.Document) {
 	return func(doc *policy.Document) { doc.Auditors = people }
 }
 
-func TestRestoreWaitsForTheStewardsDelayFromTheBackupOn(t *testing.T) {
+func TestRestoreEnforcesPolicyDelayOnRevisionsNewerThanBackup(t *testing.T) {
 	for _, rules := range []int{6, event.Rules} {
 		r := newLaterRestore(t, rules)
 		r.add(r.turnOnDelay, r.dave)
@@ -100,7 +100,7 @@ func TestRestoreWaitsForTheStewardsDelayFromTheBackupOn(t *testing.T) {
 	}
 }
 
-func TestRestoreToNewBrokersUnderADelayNeedsCustodians(t *testing.T) {
+func TestRestoreToNewBrokersNeedsCustodiansIfPolicyHasDelay(t *testing.T) {
 	r := newLaterRestore(t, event.Rules)
 	r.add(r.turnOnDelay, r.dave)
 	before := r.newest
@@ -116,7 +116,7 @@ func TestRestoreToNewBrokersUnderADelayNeedsCustodians(t *testing.T) {
 	r.restore(0, 0, "revision 3", r.dave)
 }
 
-func TestRestoreOfABackupInWhichARevisionWaits(t *testing.T) {
+func TestRestoreDiscardsPolicyRevisionPendingInBackup(t *testing.T) {
 	r := newLaterRestore(t, event.Rules)
 	r.file(r.add(r.turnOnDelay, r.dave))
 	r.file(r.sign(auditors("erin"), r.dave))
@@ -130,7 +130,7 @@ func TestRestoreOfABackupInWhichARevisionWaits(t *testing.T) {
 }
 
 // The rules are raised under the backup's policy, with a key that it lists. The restore itself needs MFA.
-func TestRestoreOfABackupFromBeforeMFA(t *testing.T) {
+func TestRestoreNeedsSecurityKeyEvenIfBackupPredatesMFA(t *testing.T) {
 	r := newLaterRestore(t, 6)
 	securityKey := brokertest.SecurityKey("dave")
 	r.add(func(doc *policy.Document) {

@@ -70,7 +70,7 @@ func startLyingBroker(t *testing.T, byLabel bool) lyingBroker {
 	return o
 }
 
-func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
+func TestWaitingForARevocationSucceedsOnlyOnHostsSignedConfirmations(t *testing.T) {
 	const disputed = "shows no signed report from db2; if this lasts, tell an operator"
 	confirm := func(o lyingBroker, _ *clitest.User) { o.activity = append(o.activity, o.endReport("db2", o.asked)) }
 	for name, c := range map[string]struct {
@@ -151,7 +151,7 @@ func (o *hostileBroker) showRevoked() {
 		State: api.EndConfirmed, Until: 1, Hosts: 2, Confirmed: 2}
 }
 
-func TestNoCommandTakesAConfirmationFromTheBroker(t *testing.T) {
+func TestNoCommandTrustsBrokersClaimThatHostConfirmedRevocation(t *testing.T) {
 	const unconfirmed, inJSON = `not yet confirmed by db2; sessions there may run\s+until`, `"confirmed":1,"unconfirmed":\[{"host":"db2"`
 	for line, want := range map[string]string{
 		"show ID":                    unconfirmed,
@@ -174,7 +174,7 @@ func TestNoCommandTakesAConfirmationFromTheBroker(t *testing.T) {
 	}
 }
 
-func TestShowAndRevokeAcceptNoForgery(t *testing.T) {
+func TestShowAndRevokeCommandsRejectForgedHostReports(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
 		o := startHostileBroker(t, func(*deployment) ed25519.PrivateKey { return told.BrokerKey })
 		bob := clitest.NewUser(t, t.TempDir())
@@ -201,7 +201,7 @@ func TestShowAndRevokeAcceptNoForgery(t *testing.T) {
 }
 
 // A broker that inflates the number of hosts can make show skip their reports, but cannot make the end look confirmed.
-func TestShowMarksTheEndOfALargeGrantAsUnverified(t *testing.T) {
+func TestGrantsEndIsShownAsUnverifiedIfItHasTooManyHostsToCheck(t *testing.T) {
 	const unconfirmed = "not yet confirmed by db2"
 	for name, c := range map[string]struct {
 		byLabel    bool

@@ -18,7 +18,7 @@ import (
 )
 
 // Reads are signed with a session's key, which can sign nothing else.
-func TestSecurityKeyIsTouchedOncePerSessionAndStatement(t *testing.T) {
+func TestSecurityKeyIsTouchedOnceForManyReadsAndOncePerRequest(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	key := clitest.CountingKey{SecurityKey: signtest.SecurityEd25519("alice"), Times: new(atomic.Int32)}
 	public, err := statement.KeyOf(key.PublicKey())
@@ -89,7 +89,7 @@ func (s *deployment) openHeader(header string, signer statement.Key) statement.B
 }
 
 // A command may wait for longer than its session lasts, and a clock may be set back.
-func TestReadsNeverUseASessionOutsideItsLifetime(t *testing.T) {
+func TestSessionForReadingFromBrokersIsRenewedIfExpiredOrNotYetValid(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	alice := clitest.NewUser(t, t.TempDir())
 	signer, err := ssh.NewSignerFromKey(o.keys["alice"])

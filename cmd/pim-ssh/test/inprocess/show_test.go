@@ -10,7 +10,7 @@ import (
 )
 
 // A broker that has forgotten the grant is no cause for a warning.
-func TestShowSaysWhenItCannotReadWhyAGrantWasRevoked(t *testing.T) {
+func TestShowCommandWarnsIfItCannotFetchTheReasonForARevocation(t *testing.T) {
 	for status, warns := range map[int]bool{0: false, http.StatusServiceUnavailable: true} {
 		o := startHostileBroker(t, realIdentity)
 		request := o.request("alice", func(*statement.Request) {})

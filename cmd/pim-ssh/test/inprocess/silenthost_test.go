@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestStandingCheckFailsForASilentHost(t *testing.T) {
+func TestStandingPrivilegeCheckFailsIfAHostHasNotReportedRecently(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	frank := o.user("frank")
 	for hours, isSilent := range map[statement.Seconds]bool{25: false, 27: true} { // host_silent's default is 26

@@ -31,7 +31,7 @@ func TestSSHAgentRefusalIsNotABrokerError(t *testing.T) {
 }
 
 // RSA keys sign with rsa-sha2-512, never with ssh-rsa.
-func TestEveryKindOfKeySignsStatementsThroughARealSSHAgent(t *testing.T) {
+func TestEveryKeyTypeSignsMessagesThroughRealSSHAgent(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	body := s.body(s.request("alice", func(*statement.Request) {}))
 	for name, arguments := range map[string][]string{

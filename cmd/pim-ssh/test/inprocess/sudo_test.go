@@ -66,7 +66,7 @@ func runSudo(t *testing.T, agent string, args ...string) (stderr string, code in
 	return s.ReadAndRemove(messages), code
 }
 
-func TestSudoQuestionToTheAgent(t *testing.T) {
+func TestSudoSubcommandSendsItsArgumentsToTheAgentAndPrintsItsRefusal(t *testing.T) {
 	no := wire.Answer{Text: "pim-ssh: no role that you may ask for lets you run that as root on db1; try: pim-ssh " +
 		"roles, on your workstation"}
 	asked, stderr, code := sudoWithAnswers(t, []wire.Answer{no}, "-u", "postgres", "--why", "INC-42", "--role",
@@ -85,7 +85,7 @@ func TestSudoQuestionToTheAgent(t *testing.T) {
 
 // pim-ssh sudo repeats its question with the code, prints once why a grant starts nothing, and waits on while the agent
 // restarts.
-func TestSudoWaitsForTheGrant(t *testing.T) {
+func TestSudoSubcommandWaitsForItsRequestToBeGranted(t *testing.T) {
 	stale := wire.Answer{Text: "pim-ssh: this host is cut \x1b[2Joff"}
 	asked, stderr, code := sudoWithAnswers(t, []wire.Answer{{Seconds: 600, Text: "k7m29qxt db-admin"}, {}, stale,
 		stale},
@@ -104,7 +104,7 @@ func TestSudoWaitsForTheGrant(t *testing.T) {
 }
 
 // Another account listens at the path of the agent.
-func TestThreatPAMAnAgentThatSomebodyElsePlays(t *testing.T) {
+func TestThreat_SudoCommandRefusesAgentNotRunningAsRoot(t *testing.T) {
 	dir, err := os.MkdirTemp("", "pim")
 	if err != nil {
 		t.Fatal(err)

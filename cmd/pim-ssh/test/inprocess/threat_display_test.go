@@ -14,7 +14,7 @@ import (
 )
 
 // A table cuts long lines. The risks of a request stand before its reason, so a long reason does not hide them.
-func TestThreatALongReasonHidesNoRisk(t *testing.T) {
+func TestThreat_LongReasonCannotHideRiskWarningsFromApprover(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	o.approvers = nil
 	o.filed = []statement.Proof{o.request("alice", func(r *statement.Request) {
@@ -35,7 +35,7 @@ func TestThreatALongReasonHidesNoRisk(t *testing.T) {
 }
 
 // The broker hides from an auditor who is privileged without a grant.
-func TestThreatAnOwnedBrokerHidesNoStandingPrivilege(t *testing.T) {
+func TestThreat_CompromisedBrokerCannotHideStandingPrivilege(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	frank := o.user("frank")
 	says := func(name, by statement.HostName, items ...string) *statement.Proof {
@@ -81,7 +81,7 @@ func TestThreatAnOwnedBrokerHidesNoStandingPrivilege(t *testing.T) {
 }
 
 // The broker says that a host is ready, and the host reported that it is not.
-func TestThreatAnOwnedBrokerHidesNoFinding(t *testing.T) {
+func TestThreat_CompromisedBrokerCannotHideHostFinding(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	frank := o.user("frank")
 	o.standing = []api.HostReport{{Host: "db1", Readiness: o.report("db1", o.machines["db1"],
@@ -112,7 +112,7 @@ func TestThreatAnOwnedBrokerHidesNoFinding(t *testing.T) {
 }
 
 // Root on web1 reports a command under alice's grant on db1.
-func TestThreatNoHostSpeaksForAnothersGrant(t *testing.T) {
+func TestThreat_ReportFromHostOutsideGrantIsFlagged(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	frank := s.user("frank")
 	dir := filepath.Join(t.TempDir(), "copy")
@@ -129,7 +129,7 @@ func TestThreatNoHostSpeaksForAnothersGrant(t *testing.T) {
 }
 
 // Another machine gets the name db1 after alice's request, and reports a command under her grant.
-func TestThreatAMachineAdmittedAfterARequestDoesNotSpeakForItsGrant(t *testing.T) {
+func TestThreat_ReportFromHostEnrolledAfterRequestIsFlagged(t *testing.T) {
 	o := startHostileBroker(t, realIdentity)
 	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})}
 	alice := o.user("alice")
@@ -149,7 +149,7 @@ func TestThreatAMachineAdmittedAfterARequestDoesNotSpeakForItsGrant(t *testing.T
 }
 
 // A role gives only a group whose members can become root. Approvers see that.
-func TestThreatNobodyApprovesAGroupUntold(t *testing.T) {
+func TestThreat_ApproverIsWarnedOfRootEquivalentGroup(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	next, err := s.chain.Advance(s.revise(s.chain, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]

@@ -12,7 +12,7 @@ import (
 )
 
 // Long scripts belong in make test-slow, but make test must still run every command that the help lists.
-func TestEveryVisibleCommandHasAScriptThatIsNotSlow(t *testing.T) {
+func TestEveryVisibleCommandIsCoveredByFastTestScript(t *testing.T) {
 	var scripts strings.Builder
 	for _, path := range slices.Concat(scriptsThatNeed(t, ""), scriptsThatNeed(t, "root")) {
 		text, err := os.ReadFile(path)

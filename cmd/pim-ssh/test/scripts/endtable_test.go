@@ -94,7 +94,7 @@ const endTableRoles = `-- roles.yaml --
 
 // Each way to end access meets each state, with the real CLI, broker and host's ledger. The access must end and stay
 // ended. Where it cannot end at once, the command must say until when it can last.
-func TestEveryWayToEndAccessInEveryState(t *testing.T) {
+func TestEveryWayToEndAccessWorksInEveryState(t *testing.T) {
 	dir := t.TempDir()
 	var files []string
 	for stateName, state := range accessStates {

@@ -28,7 +28,7 @@ func failOnPanic(env *testscript.Env) error {
 	return errors.Join(file.Chmod(0o622), file.Close()) // some scripts switch to another user
 }
 
-func TestAPanicFailsAScriptThatIgnoresIt(t *testing.T) {
+func TestPanicFailsTestScriptEvenIfExitCodeIsIgnored(t *testing.T) {
 	const variable = "PIM_TEST_SCRIPT"
 	if path := os.Getenv(variable); path != "" {
 		runScripts(t, []string{path})

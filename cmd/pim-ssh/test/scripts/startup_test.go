@@ -11,7 +11,7 @@ import (
 )
 
 // ssh starts pim-ssh before each connection, so every login pays for what any package does in its initialisation.
-func TestPackagesAllocateLittleAtStart(t *testing.T) {
+func TestPackageInitStaysWithinAllocationBudget(t *testing.T) {
 	const limit = 2500
 	cmd := exec.Command("pim-ssh", "version") // this test binary; see TestMain
 	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1", "XDG_STATE_HOME="+t.TempDir())

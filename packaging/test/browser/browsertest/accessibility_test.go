@@ -41,7 +41,7 @@ func servePage(t *testing.T, body string) string {
 	return site.URL
 }
 
-func TestAccessibilityViolations(t *testing.T) {
+func TestAccessibilityCheckerDetectsKnownViolations(t *testing.T) {
 	const (
 		unnamed = `^button-name: #bad \(<button.*does not have inner text`
 		dim     = `^color-contrast: #bad .*#333333.*#000000`

@@ -12,7 +12,7 @@ import (
 )
 
 // The pages' tests pass when these lists are empty, so the lists must be seen to fill.
-func TestTheBrowserReportsWhatAPageDoesWrong(t *testing.T) {
+func TestBrowserHarnessCapturesConsoleErrorsAndFetches(t *testing.T) {
 	site := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Security-Policy", "script-src 'none'")
 		io.WriteString(w, `<!doctype html><p>hello</p><script>1</script><img src="https://elsewhere.invalid/a">`)

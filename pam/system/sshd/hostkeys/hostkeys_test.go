@@ -19,8 +19,8 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// TestHostKeysFollowsSSHD rotates the host keys as an administrator does.
-func TestHostKeysFollowsSSHD(t *testing.T) {
+// TestHostKeysFollowSSHDConfigThroughKeyRotation rotates the host keys as an administrator does.
+func TestHostKeysFollowSSHDConfigThroughKeyRotation(t *testing.T) {
 	dir := t.TempDir()
 	config := filepath.Join(dir, "sshd_config")
 	write := func(lines ...string) {

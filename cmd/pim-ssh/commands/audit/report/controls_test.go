@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func TestEachRoleShowsItsMFATicketAndRecording(t *testing.T) {
+func TestReportShowsEachRolesMFATicketAndRecordingRequirements(t *testing.T) {
 	approved := policy.Approvals{Count: 1, From: []policy.Name{"bob"}}
 	none := policy.Approvals{None: true}
 	for want, role := range map[string]policy.Role{
@@ -28,7 +28,7 @@ func TestEachRoleShowsItsMFATicketAndRecording(t *testing.T) {
 	}
 }
 
-func TestAFormerApproverHasAnEndDate(t *testing.T) {
+func TestReportShowsEndDateOfFormerApprover(t *testing.T) {
 	setApprovers := func(names ...policy.Name) func(*policy.Document) {
 		return func(doc *policy.Document) {
 			role := doc.Roles["db-admin"]
@@ -45,7 +45,7 @@ func TestAFormerApproverHasAnEndDate(t *testing.T) {
 	wantText(t, page, "in the policy: bob, carol (until 2026-12-02), frank (from 2026-12-02)<")
 }
 
-func TestARevokedGrantShowsItsRealEnd(t *testing.T) {
+func TestReportShowsRevocationTimeAsGrantEnd(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december))
 	g := log.AddRequest("alice", "db-admin", "db1", "", "work")
@@ -57,7 +57,7 @@ func TestARevokedGrantShowsItsRealEnd(t *testing.T) {
 	wantText(t, page, "<td>2026-12-01 00:00<br>2026-12-01 00:05\n", ": wrong host<br>", "!due ")
 }
 
-func TestOnlyTheJSONHasFingerprintsAndExpiryLines(t *testing.T) {
+func TestKeyFingerprintsAndExpiryChangesAppearOnlyInJSONReport(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december))
 	revise(d, log, func(doc *policy.Document) {

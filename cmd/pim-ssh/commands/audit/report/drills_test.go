@@ -40,7 +40,7 @@ func wantText(t *testing.T, page string, texts ...string) {
 	}
 }
 
-func TestADrillIsOneLineAndNoEmergency(t *testing.T) {
+func TestReportShowsDrillAsOneLineNotAsEmergency(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december))
 	for _, host := range []statement.HostName{"db1", "web1"} {
@@ -61,7 +61,7 @@ func TestADrillIsOneLineAndNoEmergency(t *testing.T) {
 		"<td>dave <td>c1, c2 <td>db1, web1", "passed on 2 of 2", "reviewed by frank")
 }
 
-func TestAnAnnouncementHidesNoRealSession(t *testing.T) {
+func TestDrillAnnouncementCannotHideRealBreakGlassSession(t *testing.T) {
 	for steps, want := range map[string]int{
 		"announce enter leave result":                         0,
 		"announce enter result leave":                         0,
@@ -106,7 +106,7 @@ func TestAnAnnouncementHidesNoRealSession(t *testing.T) {
 	}
 }
 
-func TestUsersWhoLeftAreCountedAmongTheUsers(t *testing.T) {
+func TestReportUserTotalIncludesUsersRemovedDuringPeriod(t *testing.T) {
 	d := brokertest.New(t, addUsers("yann", "zoe"))
 	log := d.NewLog(statement.TimeOf(december))
 	everyone := d.Chain.Current().People

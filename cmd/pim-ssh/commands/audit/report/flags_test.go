@@ -14,7 +14,7 @@ func envAt(now time.Time) *cli.Env {
 	return &cli.Env{Now: func() time.Time { return now }, Term: term.New(io.Discard, io.Discard, term.Options{})}
 }
 
-func TestFlagsChooseThePeriod(t *testing.T) {
+func TestFlagsSelectReportPeriod(t *testing.T) {
 	env := envAt(time.Date(2027, 1, 4, 9, 30, 0, 0, time.UTC))
 	for _, c := range []struct {
 		flags flags

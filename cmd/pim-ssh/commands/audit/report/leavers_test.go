@@ -36,7 +36,7 @@ func withSSORequests(t *testing.T, names ...string) (*brokertest.Deployment, *br
 	return d, log
 }
 
-func TestABlockOfTheWrongSubjectCutsNobodyOff(t *testing.T) {
+func TestUserIsNotReportedAsOffboardedIfTheWrongSubjectWasBlocked(t *testing.T) {
 	d, log := withSSORequests(t, "zoe")
 	blockSubject(log, "zoe@corp", "mistyped")
 	_, page := pageOf(t, d, log)
@@ -48,7 +48,7 @@ func TestABlockOfTheWrongSubjectCutsNobodyOff(t *testing.T) {
 	wantText(t, page, "1</b> user cut off: zoe@corp (2026-12-01 01:00).", "!May still have access")
 }
 
-func TestLeaversAreToldApartByTheirSubjects(t *testing.T) {
+func TestOffboardedUsersAreDistinguishedBySSOSubject(t *testing.T) {
 	d, log := withSSORequests(t, "xavier", "yann", "zoe")
 	for _, subject := range []string{"id-xavier", "id-yann", "id-zoe", "id-erin"} {
 		blockSubject(log, "unnamed@corp", subject)
@@ -61,12 +61,12 @@ func TestLeaversAreToldApartByTheirSubjects(t *testing.T) {
 		"<td>erin <td>still has access", "subject id-yann at corp blocked by dave")
 }
 
-func TestTopicsOfListedFor(t *testing.T) {
+func TestFormerUsersKeysAreFoundEvenInPrunedPolicyHistory(t *testing.T) {
 	topictest.Compare(brokertest.New(t, nil), func(c policy.Chain) any { return fmt.Sprint(listedFor(c, "mallory")) },
 		func(doc *policy.Document) { delete(doc.People, "mallory") })
 }
 
-func TestLeaversAreListedWithTheTimeOfTheirCutOff(t *testing.T) {
+func TestReportListsOffboardedUsersWithTimeAccessEnded(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		addUsers("back", "lost", "yann", "zoe")(doc)
 		lost := doc.People["lost"]
@@ -106,7 +106,7 @@ func TestLeaversAreListedWithTheTimeOfTheirCutOff(t *testing.T) {
 	wantText(t, page, `id="cut-off">1<`, "<td>yann <td>still has access", "added again by revision 3")
 }
 
-func TestAUserWhoCanStillUseSSOIsNotCutOff(t *testing.T) {
+func TestUserWithWorkingSSOIsNotReportedAsOffboarded(t *testing.T) {
 	d := brokertest.New(t, givesErinASubject(t))
 	log := d.NewLog(statement.TimeOf(december))
 	blockKeys(log, "erin")
@@ -129,7 +129,7 @@ func givesErinASubject(t *testing.T) func(*policy.Document) {
 	}
 }
 
-func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
+func TestRestoreDoesNotBackdateReportedOffboardingTime(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		addUsers("zoe")(doc)
 		brokertest.NewProvider(t, "corp").AddTo(doc)
@@ -147,7 +147,7 @@ func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
 	}
 }
 
-func TestARemovedUserMayStillBeInAnEligibleSSOGroup(t *testing.T) {
+func TestReportFlagsRemovedUserWhoMayRemainInEligibleSSOGroup(t *testing.T) {
 	for eligible, want := range map[policy.Name]string{"corp:dba": "zoe (the block missed)", "bob": `id="cut-off">1<`} {
 		d := brokertest.New(t, func(doc *policy.Document) {
 			addUsers("zoe")(doc)
@@ -173,7 +173,7 @@ func TestARemovedUserMayStillBeInAnEligibleSSOGroup(t *testing.T) {
 	}
 }
 
-func TestAReplacedKeyMustBeBlockedToo(t *testing.T) {
+func TestReportFlagsBlockThatMissedUsersFormerKey(t *testing.T) {
 	d := brokertest.New(t, addUsers("zoe"))
 	log := d.NewLog(statement.TimeOf(december))
 	revise(d, log, func(doc *policy.Document) {
@@ -185,7 +185,7 @@ func TestAReplacedKeyMustBeBlockedToo(t *testing.T) {
 	wantText(t, page, `id="cut-off">0<`, "zoe (the block missed a key that the policy listed earlier)")
 }
 
-func TestARenamedUserIsNoLeaver(t *testing.T) {
+func TestRenamedUserIsNotReportedAsOffboarded(t *testing.T) {
 	d := brokertest.New(t, addUsers("zoe"))
 	log := d.NewLog(statement.TimeOf(december))
 	revise(d, log, func(doc *policy.Document) {

@@ -46,7 +46,7 @@ func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*perio
 	return m, page.String()
 }
 
-func TestFiguresOfAMonth(t *testing.T) {
+func TestMonthlyReportComputesGrantCountsAndApprovalTimes(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december) - 3601)
 	log.Open(log.AddRequest("erin", "db-admin", "db1", "", "in November"), "bob")
@@ -92,7 +92,7 @@ func TestTheReportListsEveryPermanentAdmin(t *testing.T) {
 	}
 }
 
-func TestTheReportNamesWhatItDoesNotCount(t *testing.T) {
+func TestReportSaysSSOGroupsAndWorkloadsAreNotCountedAsUsers(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		brokertest.NewProvider(t, "corp").AddTo(doc)
 		doc.Machines = map[statement.Person]policy.Machine{"deploy": {Issuer: "corp", Lasts: 3600,
@@ -109,7 +109,7 @@ func TestTheReportNamesWhatItDoesNotCount(t *testing.T) {
 		"!0 of 0")
 }
 
-func TestADroppedHostHasNoStandingPrivilege(t *testing.T) {
+func TestReportStopsCountingStandingPrivilegesOfARemovedPoolHost(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december))
 	log.Report("web-1", statement.Report{What: statement.HostPrivileges, Items: []string{"key: a: x"}})
@@ -120,7 +120,7 @@ func TestADroppedHostHasNoStandingPrivilege(t *testing.T) {
 	}
 }
 
-func TestTheFirstPageSaysThatAScanStopped(t *testing.T) {
+func TestReportSummaryFlagsIncompleteHostScans(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december))
 	log.Report("db1", statement.Report{What: statement.HostPrivileges, Items: []string{"unknown: files: the scan stopped"}})
@@ -129,7 +129,7 @@ func TestTheFirstPageSaysThatAScanStopped(t *testing.T) {
 	wantText(t, page, "Incomplete checks for such changes: 1.", "The list of standing privileges is incomplete for db1")
 }
 
-func TestHostileTextStaysText(t *testing.T) {
+func TestReportEscapesHostileHTML(t *testing.T) {
 	c := brokertest.NewCompany(t, 1, statement.TimeOf(december).Add(-60*statement.Day), 90)
 	hostile := "</table><script>alert(1)</script><img/src=x>\u202e" + strings.Repeat("W", 120)
 	g := c.AddRequest("p001", "emergency-root", "h0", "", hostile)
@@ -171,7 +171,7 @@ func revise(d *brokertest.Deployment, log *brokertest.Log, edit func(*policy.Doc
 	log.Add(&event.PolicyAdopted{Revision: d.Chain.Current().Revision, Proof: next})
 }
 
-func TestAnUnreadableArchiveCastsDoubtOnlyOnReviewsThatExist(t *testing.T) {
+func TestUnreadableArchiveMakesAccessReviewsIncompleteOnlyIfARoleHasThem(t *testing.T) {
 	for _, review := range []*policy.EligibilityReview{nil, {Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"carol"}}} {
 		d := brokertest.New(t, func(doc *policy.Document) {
 			role := doc.Roles["db-admin"]
@@ -186,7 +186,7 @@ func TestAnUnreadableArchiveCastsDoubtOnlyOnReviewsThatExist(t *testing.T) {
 	}
 }
 
-func TestTheFirstPageCountsKeysWithoutAPINSeparately(t *testing.T) {
+func TestReportSummaryCountsSecurityKeysWithoutPINSeparately(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m, _ := pageOf(t, d, d.NewLog(statement.TimeOf(december)))
 	m.mfa["g-touch"] = summary.RequiredMFA(policy.SecurityKeyTouch)

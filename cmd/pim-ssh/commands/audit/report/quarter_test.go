@@ -193,7 +193,7 @@ func (q eventfulQuarter) reportFor(f flags) (*period, string) {
 	return m, page.String()
 }
 
-func TestTheFirstPageAnswersAnAuditorsQuestions(t *testing.T) {
+func TestQuarterlyReportSummarizesCoverageRootAccessAndOffboarding(t *testing.T) {
 	hosts := 6
 	grants := 10
 	if *sample != "" {
@@ -220,7 +220,7 @@ func TestTheFirstPageAnswersAnAuditorsQuestions(t *testing.T) {
 	}
 }
 
-func TestAHostThatWasSilentAllMonthHasItsLastMode(t *testing.T) {
+func TestReportShowsLastKnownModeOfHostSilentAllMonth(t *testing.T) {
 	q := eventfulQuarter{logtest.NewQuarter(t, 2, 0, addUsers("zoe")), alert.New(policyfile.DifferenceForAlert)}
 	q.on(3, func() { q.retire("web1") })
 	q.on(80, func() { q.revise(func(doc *policy.Document) { delete(doc.People, "zoe") }) })
@@ -231,7 +231,7 @@ func TestAHostThatWasSilentAllMonthHasItsLastMode(t *testing.T) {
 		`id="enforcing">1</b> of <b id="hosts">2<`, "in policy revision 1.")
 }
 
-func TestABlockFromAnEarlierMonthCountsForARemovedUser(t *testing.T) {
+func TestReportDatesOffboardingFromABlockInAnEarlierMonth(t *testing.T) {
 	q := eventfulQuarter{logtest.NewQuarter(t, 2, 0, addUsers("zoe")), alert.New(policyfile.DifferenceForAlert)}
 	q.on(3, func() { q.block("zoe") })
 	q.on(40, func() { q.revise(func(doc *policy.Document) { delete(doc.People, "zoe") }) })

@@ -76,7 +76,7 @@ func TestEachHostIsListedWithItsMode(t *testing.T) {
 		"<td>paused <td>enforcing\n<td>Stopped enforcing on 2026-12-03 00:00. Did not enforce for 3 hours.", `"names">fine<`)
 }
 
-func TestAChangeIsOneRowThatNamesRootFirst(t *testing.T) {
+func TestReportShowsTheSameChangeOnSeveralHostsAsOneRow(t *testing.T) {
 	d := brokertest.New(t, addUsers("yann", "zoe"))
 	log := d.NewLog(statement.TimeOf(december))
 	open := func(user statement.Person, role statement.RoleName) string {
@@ -121,7 +121,7 @@ func FuzzDescribeChanges(f *testing.F) {
 	})
 }
 
-func TestALateReportCountsWhenItHappened(t *testing.T) {
+func TestLateHostReportIsCountedInPeriodWhenItHappened(t *testing.T) {
 	d := brokertest.New(t, nil)
 	start := statement.TimeOf(december)
 	log := d.NewLog(start)
@@ -135,7 +135,7 @@ func TestALateReportCountsWhenItHappened(t *testing.T) {
 	wantText(t, page, "/bin/december", "!/bin/november", `id="sessions">1<`, "reviewed by frank", `id="reviews">0<`)
 }
 
-func TestGapsAreGivenWithTheirSize(t *testing.T) {
+func TestReportStatesSizeOfEachAuditLogGap(t *testing.T) {
 	start := statement.TimeOf(december)
 	gap := func(host statement.HostName, from, until statement.Time) verdict.Reason {
 		return verdict.Reason{Host: host, Code: reader.HostSilent, From: start + from*hour, Until: start + until*hour}
@@ -166,7 +166,7 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 	}
 }
 
-func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
+func TestHostTotalInTheReportExcludesAPoolHostThatWasRemovedEarlier(t *testing.T) {
 	m := calendarPeriod("December 2026", december, 1)
 	m.Now = m.until
 	m.hosts["db1"] = &host{}
@@ -175,7 +175,7 @@ func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
 	wantText(t, m.Coverage.Summary(), "complete for 1 of 1 host; the former host pool1 lacks 2 hours.")
 }
 
-func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
+func TestReportDoesNotClaimCompleteCoverageOfHostsItCouldNotCheck(t *testing.T) {
 	m := calendarPeriod("December 2026", december, 1)
 	m.hosts["db1"] = &host{}
 	m.Verdict = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: reader.EventsNotChecked})
@@ -183,7 +183,7 @@ func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
 	wantText(t, m.Coverage.Summary(), "!complete for", "could not be checked")
 }
 
-func TestRootWithoutApprovalIsNamedWithItsStart(t *testing.T) {
+func TestReportListsWhoGotRootWithoutApprovalAndWhen(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december) - 1)
 	log.Now += 1 + hour
@@ -199,7 +199,7 @@ func TestRootWithoutApprovalIsNamedWithItsStart(t *testing.T) {
 	wantText(t, page, "Full root without approval: alice.", "From 2026-12-01 01:00: Gives full root")
 }
 
-func TestASessionOfAnotherMonthIsListedButNotCounted(t *testing.T) {
+func TestBreakGlassSessionOfAnotherMonthIsListedButNotCounted(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december))
 	log.Report("db1", statement.Report{What: statement.HostEntered, At: log.Now - hour, Service: "login", Session: "e-1"})

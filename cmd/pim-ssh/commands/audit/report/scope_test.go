@@ -38,7 +38,7 @@ func TestAReportOnSomeHostsCountsOnlyThose(t *testing.T) {
 	}
 }
 
-func TestAReportFollowsLabelsThatChange(t *testing.T) {
+func TestReportOnHostsWithALabelAccountsForRelabelledHosts(t *testing.T) {
 	q := eventfulQuarter{Quarter: logtest.NewQuarter(t, 4, 0, func(doc *policy.Document) {
 		doc.V = 5
 		role := doc.Roles["db-admin"]
@@ -80,7 +80,7 @@ func TestAReportFollowsLabelsThatChange(t *testing.T) {
 	}
 }
 
-func TestAScopeKeepsTheReasonsThatConcernIt(t *testing.T) {
+func TestHostScopedReportIgnoresGapsOutsideItsScope(t *testing.T) {
 	s := &scope{hosts: map[statement.HostName][]map[string]string{"db1": {nil}}}
 	s.grants = map[string]bool{"g-inside": true, "g-outside": false}
 	for _, c := range []struct {

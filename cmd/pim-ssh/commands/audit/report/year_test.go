@@ -250,7 +250,7 @@ func wantList[T comparable](t *testing.T, what string, got []T, want ...T) {
 	}
 }
 
-func TestEachFigureOfAYearEqualsTheTestsOwnList(t *testing.T) {
+func TestAuditReportHasExpectedFiguresForYearOfEvents(t *testing.T) {
 	y := newYear(t)
 	afterRemove := y.plan()
 	y.Write()
