@@ -5,7 +5,7 @@
 //
 // The lab itself is a shell program: read lab, then machine.sh.
 //
-// Most tests use one of two kinds of lab. A fullLab (fulllab_test.go) has brokers, hosts and the users' workstation,
-// "desk". A hostLab (hostlab_test.go) starts hosts without a broker: the test signs the messages itself and gives them
-// to the hosts. To test installation, start a lab with --bare, which skips installing pim-ssh.
+// Most tests use one of two kinds of lab. A fullLab (fulllab_helpers_test.go) has brokers, hosts and the users'
+// workstation, "desk". A hostLab (hostlab_helpers_test.go) starts hosts without a broker: the test signs the messages
+// itself and gives them to the hosts. To test installation, start a lab with --bare, which skips installing pim-ssh.
 package lab

@@ -67,7 +67,7 @@ func TestHostRecoversFromPolicyForkCausedByRestore(t *testing.T) {
 		}
 	})
 
-	// cmd/pim-ssh/test/scripts/testdata/restorefork.txt follows the way out.
+	// cmd/pim-ssh/test/scripts/testdata/cluster/cluster-second-restore-resolves-policy-fork.txtar follows the way out.
 	runStep(t, "with new keys, db1 names the fork", func(t *testing.T) {
 		loseChange(t, "3h")
 		entry := r.sh(t, "b1", "rm -r /var/lib/pim-ssh/broker; pim-brokerd init --name b1 --address b1:7443 | grep '{address'")

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// sickness is a row in the table of faults that a host can have. sickcheck_test.go has the checks for each row. For a
-// user who uses up pids, memory or disk, see exhausted_test.go.
+// sickness is a row in the table of faults that a host can have. hostfaults_helpers_test.go has the checks for each
+// row. For a user who uses up pids, memory or disk, see exhausted_test.go.
 type sickness struct {
 	name       string // the name in the manual
 	conditions string // the faults for `lab break`, separated by spaces

@@ -43,7 +43,7 @@ type workload struct {
 }
 
 // Every login and sudo run in the hosts' own logs is in audit grants and in audit evidence, or lies in a gap that their
-// verdicts name. workloadlogs_test.go compares them.
+// verdicts name. workloadlogs_helpers_test.go compares them.
 func TestNoLoginOrSudoRunIsSilentlyMissingFromTheAuditLog(t *testing.T) {
 	labtest.InstallTrees(t, "directory")
 	parallel(t)

@@ -56,7 +56,7 @@ var brokerd = sync.OnceValues(func() (program string, err error) {
 		return "", err
 	}
 	program = filepath.Join(brokerdDir, "pim-brokerd")
-	source, err := os.ReadFile("crashlog_test.go")
+	source, err := os.ReadFile("crashlog_helpers_test.go")
 	if err != nil {
 		return "", err
 	}
@@ -76,7 +76,7 @@ var needsLine = regexp.MustCompile(`(?m)^# needs: (.*)`)
 // scriptsThatNeed returns the scripts with the line "# needs: TAG", or for "" those without such a line.
 func scriptsThatNeed(t *testing.T, tag string) (paths []string) {
 	t.Helper()
-	all, err := filepath.Glob("testdata/*.txt")
+	all, err := filepath.Glob("testdata/*/*.txtar")
 	if err != nil {
 		t.Fatal(err)
 	}
