@@ -107,6 +107,12 @@ func TestNodeSealsBundlesAndStopsAtAnAlteredBundle(t *testing.T) {
 		t.Error("another state after a restart")
 	}
 
+	// Restart from a snapshot, because replaying the raft log has left the bundle in the cache.
+	if err := l.node.raft.Snapshot().Error(); err != nil {
+		t.Fatal(err)
+	}
+	l.close()
+	l.open()
 	sealed := filepath.Join(l.file(storage.EventsDir), "000.gz")
 	if err := os.Chmod(sealed, 0o600); err != nil {
 		t.Fatal(err)

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -55,8 +57,10 @@ func publishAndBlock(ctx context.Context, c *cli.Connection, proofs []statement.
 	blocklist.WarnOfSpared(c, spared)
 	if err = errors.Join(notBlocked, err); err != nil {
 		hint := "a steward runs: pim-ssh user remove NAME"
-		if refused, is := errors.AsType[*broker.Error](err); is && refused.Kind == broker.Invalid && refused.Hint != "" {
-			hint = refused.Hint + "; then " + hint // for example, the rules version must be raised first
+		// Brokers call a block invalid if their rules are too old for it. The version that they name may not be enough,
+		// now that the policy no longer lists the keys.
+		if broker.KindOf(err) == broker.Invalid {
+			hint = fmt.Sprintf("ask an operator: pim-ssh cluster rules %d; then %s", event.Rules, hint)
 		}
 		err = cli.Denied(hint, "revision %d is published, but %v", newest.Revision, err)
 	}
