@@ -36,7 +36,7 @@ func TestScriptingGuideWorksAsWritten(t *testing.T) {
 		},
 		"Sync the policy every night": func(t *testing.T, follow func()) {
 			r.Put(t, "desk", "/home/dave/update-users", 0o755,
-				[]byte("#!/bin/sh\nsed -i '/^  approvers:/s/]/, erin]/' \"$1\"\n"))
+				[]byte("#!/bin/sh\nsed -i '/^  .approvers.:/s/]/, erin]/' \"$1\"\n"))
 			follow()
 			if erin := r.pim(t, "dave", "user", "show", "erin").Want(t, 0).Out; !strings.Contains(erin, "approvers") {
 				t.Errorf("the job's edit is not in force:\n%s", erin)

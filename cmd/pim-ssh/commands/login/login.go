@@ -199,7 +199,7 @@ func (o *options) read(env *cli.Env, args []string, timeout string) (err error) 
 	case len(args) == 2:
 		o.issuer = statement.IssuerName(args[0])
 		o.file = args[1]
-	case len(args) == 1 && namesIssuer(env, args[0]):
+	case len(args) == 1 && o.namesIssuer(env, args[0]):
 		o.issuer = statement.IssuerName(args[0])
 	case len(args) == 1:
 		o.file = args[0]
@@ -217,14 +217,14 @@ func (o *options) read(env *cli.Env, args []string, timeout string) (err error) 
 }
 
 // namesIssuer reports whether login's only argument is an ISSUER rather than a CHAINFILE.
-func namesIssuer(env *cli.Env, word string) bool {
+func (o options) namesIssuer(env *cli.Env, word string) bool {
 	likeFile := strings.ContainsAny(word, `/\`) || (strings.Contains(word, ".") && !strings.Contains(word, "@"))
 	c, notJoined := env.Offline()
 	if _, isAddress := cutAddress(word); isAddress || likeFile || notJoined != nil {
 		return false
 	}
 	_, known := c.Policy().Issuers[statement.IssuerName(word)]
-	return known || !filecheck.Exists(word)
+	return known || (!o.noSSO && !filecheck.Exists(word))
 }
 
 // resultJSON is what `login -o json` prints.

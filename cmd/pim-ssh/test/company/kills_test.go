@@ -115,7 +115,7 @@ var alreadyDone = map[string]*regexp.Regexp{
 	"pim-ssh cluster remove":  regexp.MustCompile(`is not a member|was removed at`),
 	"pim-ssh user remove":     regexp.MustCompile(`has no user`),
 	"pim-ssh policy approve":  regexp.MustCompile(`no revision is waiting for signatures|has all its signatures`),
-	"pim-ssh policy withdraw": regexp.MustCompile(`no revision is waiting for signatures`),
+	"pim-ssh policy decline":  regexp.MustCompile(`no revision is waiting for signatures`),
 	"pim-ssh cluster restore": regexp.MustCompile(`already exists`),
 	"pim-ssh cluster backup":  regexp.MustCompile(`/backup\d+ already exists`),
 }
