@@ -213,7 +213,10 @@ func (l *usedDeployment) readOldFiles(old, today build) {
 	dave := l.users["dave"]
 	dave.mustRun(today, 0, "policy", "check", "policy.yaml")
 	dave.mustRun(today, 0, "policy", "diff", "policy.yaml")
-	dave.mustRun(today, 0, "policy", "test", old.example("scenarios.yaml"), "--policy", old.example("policy.yaml"))
+	dave.mustRun(today, 0, "policy", "check", old.example("policy.yaml"))
+	if !old.isBefore("0.4.0") { // earlier scenarios quote refusals that have since been reworded
+		dave.mustRun(today, 0, "policy", "test", old.example("scenarios.yaml"), "--policy", old.example("policy.yaml"))
+	}
 	dave.mustRun(today, 2, "policy", "reboot")
 	l.users["erin"].mustRun(today, 5, "request", "db-admin@db1", "--for", "10m", "--why", "nobody answers",
 		"--timeout", "1s")
