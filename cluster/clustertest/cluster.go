@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	randv2 "math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -340,9 +341,25 @@ func (b *Broker) startProcess() error {
 	sweep := &server.Sweep{Cluster: node, Now: b.now, Every: sweepEvery,
 		Log: slog.New(slog.DiscardHandler)}
 	go sweep.Run(l.ctx)
+	go func() { _ = l.edge.Serve(l.ctx, idleListener{done: l.ctx.Done()}) }() // its end stops the server's goroutines
 	go l.watchdog()
 	return nil
 }
+
+// idleListener accepts no connections, because the simulation calls a broker's handlers directly.
+type idleListener struct {
+	net.Listener
+	done <-chan struct{}
+}
+
+// Accept waits until the broker's process ends.
+func (l idleListener) Accept() (net.Conn, error) {
+	<-l.done
+	return nil, net.ErrClosed
+}
+
+// Close does nothing.
+func (idleListener) Close() error { return nil }
 
 func noAuditLog(string) ([]byte, error) { return nil, fs.ErrNotExist }
 
