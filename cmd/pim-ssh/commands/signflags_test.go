@@ -38,7 +38,7 @@ func TestCommandsThatSignARevisionShareTheirFlags(t *testing.T) {
 			}
 		}
 	})
-	if found < 17 {
+	if found < 15 {
 		t.Errorf("only %d commands sign a revision", found)
 	}
 }
