@@ -21,7 +21,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// endJSON is what cancel, withdraw, return and revoke print with -o json.
+// endJSON is what cancel and revoke print with -o json.
 type endJSON struct {
 	Request broker.RequestID `json:"request,omitzero"`
 	Grant   broker.GrantID   `json:"grant,omitzero"`
@@ -57,7 +57,7 @@ func EndByID(ctx context.Context, c *cli.Connection, how statement.How, id strin
 	if err != nil {
 		return err
 	}
-	stem, err := resolveID(ctx, c, how, id)
+	stem, err := resolveID(ctx, c, id)
 	if err != nil {
 		return err
 	}
@@ -297,15 +297,15 @@ func notAGrant(c *cli.Connection, r client.Request) error {
 }
 
 // resolveID expands a prefix of a request or grant ID to the full ID. A full ID is accepted without looking it up, so
-// that users can end even a grant whose lookup would fail verification.
-func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id string) (broker.Stem, error) {
+// that users can end even a grant whose lookup would fail verification. Only revoke passes prefixes.
+func resolveID(ctx context.Context, c *cli.Connection, id string) (broker.Stem, error) {
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		return stem, nil
 	}
 
 	user := c.UserNamed(id)
 	_, isListed := c.Policy().People[user]
-	isUser := how == statement.Revoke && (isListed || user.FromDirectory())
+	isUser := isListed || user.FromDirectory()
 	r, err := c.Find(ctx, id)
 	if u, found := reader.FindUnverified(ctx, c.Client, id, err); found {
 		return u.Stem, nil
@@ -316,11 +316,11 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 			return "", cli.Usage("pim-ssh access list --user "+cli.ShellWord(id), "revoke takes the ID of a grant, and %s is a user", id)
 		}
 	}
-	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
-		hint := ListHint(how)
+	if broker.KindOf(err) == broker.Missing {
+		hint := "pim-ssh access list"
 		// IDs contain a dash, so an argument without one is probably a misspelt user name. Suggest "access list --user
 		// NAME", which will tell the user about similar names that do exist.
-		if how == statement.Revoke && !strings.Contains(id, "-") {
+		if !strings.Contains(id, "-") {
 			hint += " --user " + cli.ShellWord(id)
 		}
 		return "", cli.Missing(hint, "no such grant: %s", id)
@@ -328,13 +328,10 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	if err != nil {
 		return "", err
 	}
-	if how == statement.Return && r.Grant == nil {
-		return "", notAGrant(c, r)
-	}
 	return r.Dossier.Stem(), nil
 }
 
-// End asks for the user's consent, and then ends a request or grant as withdraw, return and revoke do. If a host does
+// End asks for the user's consent, and then ends a request or grant as cancel and revoke do. If a host does
 // not confirm that within a few seconds, the error wraps ErrUnconfirmed.
 func End(ctx context.Context, c *cli.Connection, r client.Request, how statement.How, reason string,
 	consent cli.Consent) error {
@@ -376,7 +373,7 @@ func HowToEnd(c *cli.Connection, r client.Request) statement.How {
 	return ""
 }
 
-// EndFlags are the flags of cancel, withdraw, return and revoke.
+// EndFlags are the flags of cancel and revoke.
 type EndFlags struct {
 	reason string
 	noWait bool
@@ -400,19 +397,9 @@ func (f EndFlags) timeout() (time.Duration, error) {
 }
 
 // Register adds the flags to a command. Only a command that ends grants gets --wait and --no-wait.
-func (f *EndFlags) Register(cmd *cobra.Command, endsGrants bool) {
+func (f *EndFlags) Register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.reason, "why", "", "the reason; this `TEXT` is kept in the audit log")
-	if endsGrants {
-		cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "succeed even if a host has not confirmed that the grant has ended")
-		cmd.Flags().Func("wait", "wait up to this `DURATION` for every host to confirm (default 5s)",
-			func(typed string) error { f.wait = &typed; return nil })
-	}
-}
-
-// ListHint returns the command that lists the IDs that the user could revoke or cancel.
-func ListHint(how statement.How) string {
-	if how == statement.Revoke {
-		return "pim-ssh access list"
-	}
-	return "pim-ssh status"
+	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "succeed even if a host has not confirmed that the grant has ended")
+	cmd.Flags().Func("wait", "wait up to this `DURATION` for every host to confirm (default 5s)",
+		func(typed string) error { f.wait = &typed; return nil })
 }

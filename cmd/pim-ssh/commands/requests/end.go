@@ -37,7 +37,7 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 		}),
 	}
 
-	flags.Register(cmd, true)
+	flags.Register(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt that is shown when you give no ID")
 	return cmd
 }
@@ -61,6 +61,6 @@ func RevokeCommand(env *cli.Env) *cobra.Command {
 			return requestflow.EndByID(ctx, c, statement.Revoke, args[0], flags)
 		}),
 	}
-	flags.Register(cmd, true)
+	flags.Register(cmd)
 	return cmd
 }
