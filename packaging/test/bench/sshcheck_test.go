@@ -24,10 +24,8 @@ func BenchmarkSSHCheck(b *testing.B) {
 	mustRun(b, exec.Command("sh", "-c", `git -c safe.directory='*' -C ../../.. archive "$0" | tar -xC "$1"`, release040, source))
 	released := compile(b, source, "pim-ssh")
 	current := compile(b, "../../..", "pim-ssh")
-	deployment, stopBroker := startBroker(b, compile(b, source, "pim-brokerd"))
-	releasedHome := homeWithGrant(b, released, deployment, "account", "join")
-	currentHome := homeWithGrant(b, current, deployment, "login")
-	stopBroker()
+	releasedHome := homeWithGrant(b, released, compile(b, source, "pim-brokerd"), "account", "join")
+	currentHome := homeWithGrant(b, current, compile(b, "../../..", "pim-brokerd"), "login")
 
 	for range 5 {
 		b.Run("match", func(b *testing.B) {
@@ -84,7 +82,9 @@ func startBroker(b *testing.B, program string) (dir string, stop func()) {
 type home string
 
 // homeWithGrant returns a home with a grant for web1. login is the command with which this build joins a deployment.
-func homeWithGrant(b *testing.B, program, deployment string, login ...string) home {
+func homeWithGrant(b *testing.B, program, brokerd string, login ...string) home {
+	deployment, stopBroker := startBroker(b, brokerd)
+	defer stopBroker()
 	h := home(b.TempDir())
 	key := filepath.Join(deployment, "keys", "erin")
 	mustRun(b, h.command(program, append(login, filepath.Join(deployment, "chain"), "--key", key, "--setup")...))

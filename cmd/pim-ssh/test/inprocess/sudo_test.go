@@ -26,7 +26,11 @@ import (
 func sudoWithAnswers(t *testing.T, answers []wire.Answer,
 	args ...string) (asked []wire.Question, stderr string, code int) {
 	t.Helper()
-	dir := t.TempDir()
+	dir, err := os.MkdirTemp("", "pim") // t.TempDir can be too long for a socket's path
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "ask.sock")
 	l, err := net.Listen("unix", path)
 	if err != nil {

@@ -63,6 +63,11 @@ func (s *script) custodianSSHD(ts *testscript.TestScript, _ bool, args []string)
 	ts.Check(err)
 	ts.Check(os.Chmod(dir, 0o755))
 	s.stops = append(s.stops, func() { os.RemoveAll(dir) })
+
+	// breakglass open puts a socket in XDG_RUNTIME_DIR. Its path may have only 107 bytes, and $WORK is too long for that.
+	s.shortWork = filepath.Join(dir, "work")
+	ts.Check(os.Symlink(s.work, s.shortWork))
+	s.shortenRuntimeDir(ts)
 	accounts, err := os.ReadFile("/etc/passwd")
 	ts.Check(err)
 	accounts = append(accounts, "breakglass:x:990:990::/:/bin/sh\n"...)
@@ -89,5 +94,12 @@ func (s *script) custodianSSHD(ts *testscript.TestScript, _ bool, args []string)
 	})
 	if err := waitForPort(ts.Getenv("PORT")); err != nil {
 		ts.Fatalf("sshd: %v: %s", err, output.String())
+	}
+}
+
+// shortenRuntimeDir makes XDG_RUNTIME_DIR go through the link that custodianSSHD has made, if any.
+func (s *script) shortenRuntimeDir(ts *testscript.TestScript) {
+	if rest, isInWork := strings.CutPrefix(ts.Getenv("XDG_RUNTIME_DIR"), s.work); isInWork && s.shortWork != "" {
+		ts.Setenv("XDG_RUNTIME_DIR", s.shortWork+rest)
 	}
 }

@@ -194,6 +194,7 @@ type script struct {
 	touches atomic.Int32 // signatures made by the key of the last securitykey command
 
 	work        string
+	shortWork   string // a symlink to work, or ""
 	keys        string // the directory with each user's private key
 	users       map[string]*scriptUser
 	hosts       map[statement.HostName]*scriptHost
@@ -251,6 +252,7 @@ func (s *script) as(ts *testscript.TestScript, _ bool, args []string) {
 	for key, value := range clitest.UserEnvironment(dir) {
 		ts.Setenv(key, value)
 	}
+	s.shortenRuntimeDir(ts)
 	if len(args) > 1 {
 		ts.Setenv("SSH_AUTH_SOCK", "")
 		return
