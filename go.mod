@@ -34,6 +34,7 @@ require (
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.1.0
 	github.com/tidwall/btree/v2 v2.0.0
+	github.com/wneessen/go-mail v0.8.2
 	github.com/yuin/goldmark/v2 v2.2.1
 	github.com/zitadel/oidc/v3 v3.57.1
 	go.etcd.io/bbolt v1.5.1

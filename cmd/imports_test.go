@@ -104,8 +104,12 @@ var prohibitions = []prohibition{{
 	why:  "only broker/lib/yamlfile parses YAML, so that every file gets the same limits",
 }, {
 	who: []string{"..."}, except: []string{"cmd/pim-ssh/commands/login", "cmd/pim-ssh/sso"},
-	what: []string{"github.com/coreos/go-oidc/...", "golang.org/x/oauth2/...", "github.com/zitadel/..."},
-	why:  "only the CLI's SSO login may use OAuth libraries; verify tokens with broker/protocol/idtoken",
+	what: []string{"github.com/coreos/go-oidc/...", "github.com/zitadel/..."},
+	why:  "only the CLI's SSO login may use OIDC libraries; verify tokens with broker/protocol/idtoken",
+}, {
+	who: []string{"..."}, except: []string{"cmd/pim-ssh/commands/login", "cmd/pim-ssh/sso", "broker/server/notify"},
+	what: []string{"golang.org/x/oauth2/..."},
+	why:  "only the CLI's SSO login and the broker's login to a mail server may request OAuth tokens",
 }, {
 	who: []string{"..."}, except: []string{"cmd/pim-ssh/term"},
 	what: []string{"github.com/jedib0t/...", "github.com/schollz/..."},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"mime"
+	"mime/quotedprintable"
 	"net"
 	"net/mail"
 	"os"
@@ -178,7 +179,7 @@ func TestReplyFromPostfixDecidesIfMailIsDeliveredRetriedOrDiscarded(t *testing.T
 
 	ask()
 	first := p.await("a", 1)[0]
-	body, _ := io.ReadAll(first.Body)
+	body, _ := io.ReadAll(quotedprintable.NewReader(first.Body))
 	from, err := new(mime.WordDecoder).DecodeHeader(first.Header.Get("From"))
 	r.must(err)
 	if _, err := first.Header.Date(); err != nil || from != "Zugänge <pim@corp.test>" ||
@@ -190,7 +191,7 @@ func TestReplyFromPostfixDecidesIfMailIsDeliveredRetriedOrDiscarded(t *testing.T
 	for mailbox, protocol := range map[string]string{"c": "ESMTPS", "implicit": "ESMTPS", "plain": "ESMTPSA",
 		"login": "ESMTPSA", "small": "ESMTP"} {
 		got := p.await(mailbox, 1)[0]
-		body, _ := io.ReadAll(got.Body)
+		body, _ := io.ReadAll(quotedprintable.NewReader(got.Body))
 		if !strings.Contains(got.Header.Get("Received"), "with "+protocol+" ") || !strings.Contains(string(body), "next: ") ||
 			strings.Contains(string(body), reason) == (mailbox == "small") {
 			t.Errorf("%s got %v\n%s", mailbox, got.Header, body)

@@ -51,14 +51,19 @@ func deliveriesIn(pattern, text string) (all []delivery) {
 	return all
 }
 
-// startMail starts aiosmtpd, which prints each message. It has no mailbox for gwen.
+// startMail starts aiosmtpd, which prints each message with its body decoded. It has no mailbox for gwen.
 func (r *testCluster) startMail(address string) (*processOutput, received) {
 	dir := r.t.TempDir()
-	write(r.t, dir, "boxes.py", `from aiosmtpd.handlers import Debugging
+	write(r.t, dir, "boxes.py", `import quopri
+from aiosmtpd.handlers import Debugging
 class Boxes(Debugging):
     async def handle_RCPT(self, server, session, envelope, address, options):
         envelope.rcpt_tos.append(address)
         return "550 no such mailbox" if address.startswith("gwen@") else "250 OK"
+    async def handle_DATA(self, server, session, envelope):
+        head, gap, body = envelope.content.partition(b"\r\n\r\n")
+        envelope.content = head + gap + quopri.decodestring(body)
+        return await super().handle_DATA(server, session, envelope)
 `)
 	out, _ := r.startDaemon(address, "env", "PYTHONPATH="+dir, "PYTHONUTF8=1", "/usr/bin/python3", "-u", "-m",
 		"aiosmtpd", "-n", "-l", address, "-c", "boxes.Boxes")

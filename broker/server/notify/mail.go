@@ -70,15 +70,16 @@ func (m *mailer) send(ctx context.Context, batch []message) (int, error) {
 		}
 	}
 
-	ctx, closeConnections := context.WithCancel(ctx)
-	defer closeConnections()
-	taken, err := sendMail(&smtpClient{url: u, tls: m.tls, dial: func() (net.Conn, error) {
+	taken, err := sendMail(u, batch, func(l letter) error {
 		conn, err := (&net.Dialer{Timeout: u.dialTimeout}).DialContext(ctx, "tcp", u.server())
-		if err == nil {
-			context.AfterFunc(ctx, func() { conn.Close() })
+		if err != nil {
+			return err
 		}
-		return conn, err
-	}}, batch)
+		defer conn.Close()
+		stop := context.AfterFunc(ctx, func() { conn.Close() })
+		defer stop()
+		return u.deliver(conn, m.tls, l)
+	})
 	if err != nil && ctx.Err() != nil {
 		return 0, fmt.Errorf("timed out waiting for %s: check the port, and use smtps:// if the server expects TLS "+
 			"from the start", u.server())
@@ -95,9 +96,7 @@ func (m *mailer) send(ctx context.Context, batch []message) (int, error) {
 
 // sendMail sends one mail with as many of the messages as the server accepts. It truncates a single message that is too
 // large.
-func sendMail(client *smtpClient, batch []message) (int, error) {
-	defer client.quit()
-	u := client.url
+func sendMail(u mailURL, batch []message, deliver func(letter) error) (int, error) {
 	isDigest := len(batch) > 1
 	sentNotice := false
 
@@ -105,7 +104,7 @@ func sendMail(client *smtpClient, batch []message) (int, error) {
 		l := letter{from: u.from, fromName: u.fromName, to: u.to[batch[0].mailbox],
 			date: batch[len(batch)-1].At.Std(), deployment: batch[0].deployment}
 		l.subject, l.body = plain.write(notesOf(batch), most)
-		err := client.send(l)
+		err := deliver(l)
 		reply, replied := errors.AsType[*smtpReply](err)
 		switch {
 		case err == nil:
@@ -125,7 +124,7 @@ func sendMail(client *smtpClient, batch []message) (int, error) {
 		case sentNotice, isDigest:
 			return 0, rejectedMail{reply}
 		default:
-			if client.send(noticeFor(l, batch[0].ID)) != nil {
+			if deliver(noticeFor(l, batch[0].ID)) != nil {
 				return 0, err
 			}
 			// The server accepted the harmless notice, which suggests that it objects to the real mail's content. But
@@ -153,7 +152,9 @@ func (u mailURL) explain(err error, mailbox string) error {
 	}
 	secrets := []string{u.password}
 	if u.password != "" {
-		for _, sent := range []string{u.password, u.plainResponse(), u.oauthResponse()} {
+		plainLogin := "\x00" + u.user + "\x00" + u.password
+		oauthLogin := "user=" + u.user + "\x01auth=Bearer " + u.password + "\x01\x01"
+		for _, sent := range []string{u.password, plainLogin, oauthLogin} {
 			secrets = append(secrets, base64.StdEncoding.EncodeToString([]byte(sent)))
 		}
 	}

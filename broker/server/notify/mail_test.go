@@ -17,6 +17,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"pim-ssh/broker/lib/text"
@@ -29,11 +30,13 @@ import (
 type smtpScript map[string]string
 
 // serve runs the script on one connection, and returns everything that the client sent.
-func (script smtpScript) serve(conn net.Conn) string {
+func (script smtpScript) serve(conn net.Conn) string { return script.resume(conn, map[string]int{}) }
+
+// resume is like serve, but continues after the replies that turns has counted for each command.
+func (script smtpScript) resume(conn net.Conn, turns map[string]int) string {
 	defer conn.Close()
 	var heard strings.Builder
 	peer := textproto.NewConn(conn)
-	turns := map[string]int{}
 	for verb := ""; ; {
 		usual := map[string]string{"": "220 hello", "AUTH": "235 ok", "DATA": "354 go on", "QUIT": "221 bye"}[verb]
 		replies := strings.Split(cmp.Or(script[verb], usual, "250 ok"), "|")
@@ -101,18 +104,19 @@ func TestSMTPRepliesDecideWhetherMailIsSentRetriedOrDropped(t *testing.T) {
 		"no relaying":     {script: smtpScript{"RCPT": "550 5.7.54 unable to relay"}, want: "^0 mail to .*relay"},
 		"sender refused":  {script: smtpScript{"MAIL": "550 not you"}, want: "^0 mail to .*not you"},
 		"unknown":         {script: smtpScript{"RCPT": "550 5.1.1 unknown"}, want: `^0 rejected: mail to a\+b@test: .*550`},
-		"spam":            {script: smtpScript{".": "554 5.7.1 spam"}, count: 4, want: "^0 rejected: .*RSET.*RSET"},
+		"spam":            {script: smtpScript{".": "554 5.7.1 spam"}, count: 4, want: "^0 rejected: (.*DATA){3}"},
 		"refused once":    {script: smtpScript{".": "554 5.2.0 no|250 ok"}, want: "^1 <nil>"},
 		"quota for one":   {script: smtpScript{".": "554 Quota|250 ok|554 Quota"}, want: "^0 mail to .*Quota"},
 		"spam in part":    {script: smtpScript{".": "554 5.7.1 spam|250 ok"}, count: 4, want: "^2 <nil>"},
 		"too large":       {script: smtpScript{".": "552 too much|250 ok"}, count: 10, want: "^5 <nil>"},
-		"SIZE parts":      {script: smtpScript{"EHLO": "250-x\r\n250 SIZE 1100"}, count: 10, why: long, want: `^2 <nil>.* SIZE=\d+`},
-		"SIZE cuts":       {script: smtpScript{"EHLO": "250-x\r\n250 SIZE 1000"}, why: long, want: "^1 <nil>.*reason: > xxx"},
-		"SIZE too small":  {script: smtpScript{"EHLO": "250-x\r\n250 SIZE 100"}, want: "^0 mail to .*SIZE is 100 bytes"},
-		"endless reply":   {script: smtpScript{"": strings.Repeat("220-"+strings.Repeat("x", 999)+"\r\n", 1100)}, want: "^0 mail to"},
-		"TLS required":    {options: "&requirestarttls=yes", want: `^0 .*does not offer STARTTLS[^\n]*\nEHLO \S+\n$`},
-		"TLS at once":     {options: "&encryption=ImplicitTLS", want: "^0 .*does not use implicit TLS"},
-		"PLAIN":           {user: login, want: "^1 <nil>.*AUTH PLAIN AHBpbQBodW50ZXIyIQ==\n"},
+		"one is too large": {script: smtpScript{".": "552 5.3.4 too big|250 ok"}, why: long,
+			want: "^1 <nil>(.*x{70}){9}.*DATA.*reason: > xxx"},
+		"all are too large":    {script: smtpScript{".": "552 5.3.4 too big"}, want: "^0 mail to .*too big"},
+		"no needless SMTPUTF8": {script: smtpScript{"EHLO": "250-x\r\n250 SMTPUTF8"}, want: "^1 <nil>.*FROM:<pim@test>\n"},
+		"endless reply":        {script: smtpScript{"": strings.Repeat("220-"+strings.Repeat("x", 999)+"\r\n", 1100)}, want: "^0 mail to"},
+		"TLS required":         {options: "&requirestarttls=yes", want: `^0 .*does not offer STARTTLS[^\n]*\nEHLO \S+\nQUIT\n$`},
+		"TLS at once":          {options: "&encryption=ImplicitTLS", want: "^0 .*does not use implicit TLS"},
+		"PLAIN":                {user: login, want: "^1 <nil>.*AUTH PLAIN AHBpbQBodW50ZXIyIQ==\n"},
 		"LOGIN": {user: login, script: smtpScript{"EHLO": "250-x\r\n250 AUTH LOGIN", "AUTH": "334 VQ==|334 UA==|235 ok"},
 			want: "^1 <nil>.*AUTH LOGIN\ncGlt\naHVudGVyMiE=\n"},
 		"XOAUTH2":          {user: login, options: "&auth=OAuth2", want: "^1 <nil>.*AUTH XOAUTH2 dXNlcj1waW0BYXV0aD1CZWFyZXIg"},
@@ -126,14 +130,8 @@ func TestSMTPRepliesDecideWhetherMailIsSentRetriedOrDropped(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			to, listener := listenForMail(t, c.user, c.options)
-			heard := make(chan string, 1)
-			go func() {
-				if conn, err := listener.Accept(); err == nil {
-					heard <- c.script.serve(conn)
-				}
-			}()
-			taken, err := to.send(t.Context(), mailBatch(max(c.count, 1), strings.Repeat("x", c.why)))
-			if got := fmt.Sprintf("%d %v\n%s", taken, err, <-heard); !regexp.MustCompile("(?s)" + c.want).MatchString(got) {
+			taken, heard, err := sendTo(t, to, listener, mailBatch(max(c.count, 1), strings.Repeat("x", c.why)), c.script)
+			if got := fmt.Sprintf("%d %v\n%s", taken, err, heard); !regexp.MustCompile("(?s)" + c.want).MatchString(got) {
 				t.Errorf("want %s in:\n%.3000s", c.want, got)
 			}
 			if errors.Is(err, errRejected) != strings.Contains(c.want, "rejected") {
@@ -166,10 +164,10 @@ func TestMailSendsNoPasswordInTheClear(t *testing.T) {
 		ours, theirs := net.Pipe() // has no loopback address
 		heard := make(chan string, 1)
 		go func() { heard <- smtpScript{"EHLO": "250-x\r\n250 AUTH PLAIN LOGIN XOAUTH2"}.serve(theirs) }()
-		_, err := openSMTP(ours, mailURL{host: "localhost", user: "u", password: "p", auth: auth, startTLS: true},
-			&tls.Config{}, "b1.test")
+		u := mailURL{host: "localhost", user: "u", password: "p", auth: auth, startTLS: true, clientHost: "b1.test"}
+		err := u.deliver(ours, &tls.Config{}, letter{})
 		ours.Close()
-		if said := <-heard; err == nil || !strings.Contains(err.Error(), "was not sent") || said != "EHLO b1.test\n" {
+		if said := <-heard; err == nil || !strings.Contains(err.Error(), "was not sent") || said != "EHLO b1.test\nQUIT\n" {
 			t.Errorf("auth=%s: %v, after %q", auth, err, said)
 		}
 	}
@@ -183,10 +181,26 @@ func TestUnencryptedMailToRemoteServerRequiresExplicitOption(t *testing.T) {
 		}
 		ours, theirs := net.Pipe()
 		go smtpScript{}.serve(theirs)
-		_, err = openSMTP(ours, u, &tls.Config{}, "b1.test")
+		err = u.deliver(ours, &tls.Config{}, letter{from: u.from, to: u.to[0]})
 		ours.Close()
 		if (err != nil) != isRefused {
 			t.Errorf("%q: got %v", options, err)
+		}
+	}
+}
+
+func TestMailKeepsAddressesWithoutDomainOrOutsideASCII(t *testing.T) {
+	for address, parameters := range map[string]string{"root": "", "jörg@bücher.test": " SMTPUTF8"} {
+		ours, theirs := net.Pipe()
+		heard := make(chan string, 1)
+		go func() { heard <- smtpScript{"EHLO": "250-x\r\n250 SMTPUTF8"}.serve(theirs) }()
+		err := mailURL{auth: "none"}.deliver(ours, &tls.Config{}, letter{from: address, to: address})
+		ours.Close()
+		said := <-heard
+		for _, line := range []string{"MAIL FROM:<%s>" + parameters, "RCPT TO:<%s>", "From: <%s>", "To: %s"} {
+			if want := fmt.Sprintf(line, address); err != nil || !strings.Contains(said, "\n"+want+"\n") {
+				t.Errorf("%v, want %q in:\n%s", err, want, said)
+			}
 		}
 	}
 }
@@ -240,23 +254,28 @@ func TestMailMessageIDDependsOnContentAndDeployment(t *testing.T) {
 	foreign := l
 	other.body = "id 8"
 	foreign.deployment = "e"
-	if id := l.id(); !strings.HasSuffix(id, "@corp.example>") || id == other.id() || id == foreign.id() ||
-		!bytes.Contains(l.bytes(true), []byte(id)) || !bytes.Contains(l.bytes(false), []byte(id)) {
+	const released = "<4d5da0c4d6df188e086f173b7dc44a91@corp.example>" // brokers of different versions must agree during an upgrade
+	if id := l.message().GetMessageID(); id != released || l.id() == other.id() || l.id() == foreign.id() {
 		t.Errorf("%s, %s, %s", id, other.id(), foreign.id())
 	}
 }
 
 // Whatever the texts are, a reader finds our headers and no others, and the same words.
 func FuzzLetter(f *testing.F) {
-	f.Add("Zugänge, \"PIM\"", "größer\r\nBcc: x@y", "\r\n.\r\nä", false)
-	f.Add("a\r\nBcc: x@y", "=?utf-8?q?granted?=", strings.Repeat("ü", 900), true)
-	f.Add("", strings.Repeat("ü", 900), "", true)
-	f.Fuzz(func(t *testing.T, name, preview, why string, eightBit bool) {
+	f.Add("Zugänge, \"PIM\"", "größer\r\nBcc: x@y", "\r\n.\r\nä")
+	f.Add("a\r\nBcc: x@y", "=?utf-8?q?granted?=", strings.Repeat("ü", 900))
+	f.Add("", strings.Repeat("ü", 900), "")
+	f.Add(strings.Repeat("\x00ü", 100), strings.Repeat("x", 73)+"  "+strings.Repeat("x", 73), "")
+	f.Add(strings.Repeat("\xff", maxFromName), "", "")
+	f.Fuzz(func(t *testing.T, name, preview, why string) {
 		l := letter{from: "pim@test", fromName: name[:min(len(name), maxFromName)], to: "a@test", date: time.Unix(1e9, 0)}
 		l.subject, l.body = plain.write([]note{{preview: preview, lines: []line{{label: "reason: ", text: why}}}}, longestLine)
-		written := l.bytes(eightBit)
+		var encoded bytes.Buffer
+		l.message().WriteTo(&encoded)
+		written := encoded.Bytes()
 		for line := range strings.SplitSeq(string(written), "\r\n") {
-			if len(line) > longestMailLine || strings.ContainsAny(line, "\r\n") || (!eightBit && !isASCII(line)) {
+			const longest = 998 // RFC 5322
+			if len(line) > longest || strings.ContainsAny(line, "\r\n") || !isASCII(line) || (line != "" && strings.TrimSpace(line) == "") {
 				t.Fatalf("the line %q", line)
 			}
 		}
@@ -264,11 +283,8 @@ func FuzzLetter(f *testing.F) {
 		if err != nil || len(read.Header) != 10 {
 			t.Fatalf("%v in:\n%s", err, written)
 		}
-		if read.Header.Get("Content-Transfer-Encoding") == "quoted-printable" {
-			read.Body = quotedprintable.NewReader(read.Body)
-		}
 		words := func(s string) string { return strings.Join(strings.Fields(s), " ") }
-		body, _ := io.ReadAll(read.Body)
+		body, _ := io.ReadAll(quotedprintable.NewReader(read.Body))
 		subject, _ := new(mime.WordDecoder).DecodeHeader(read.Header.Get("Subject"))
 		if words(subject) != words(strings.ReplaceAll(l.subject, "=?", "= ?")) || words(string(body)) != words(l.subject+" "+l.body) {
 			t.Fatalf("read %q and %q in:\n%s", subject, body, written)
@@ -297,17 +313,18 @@ type cannedConn struct {
 }
 
 func (c cannedConn) Read(p []byte) (int, error)  { return c.replies.Read(p) }
+func (c cannedConn) Close() error                { return nil }
 func (c cannedConn) Write(p []byte) (int, error) { return len(p), nil }
 
 func FuzzSMTPReplies(f *testing.F) {
-	f.Add("220 a\r\n250-a\r\n250 SIZE 900\r\n250 a\r\n250 a\r\n354 a\r\n552 a\r\n250 a\r\n250 a\r\n250 a\r\n354 a\r\n250 a\r\n")
+	f.Add("220 a\r\n250-a\r\n250 8BITMIME\r\n250 a\r\n250 a\r\n354 a\r\n552 a\r\n221 a\r\n" +
+		"220 a\r\n250 a\r\n250 a\r\n250 a\r\n354 a\r\n250 a\r\n")
 	f.Fuzz(func(t *testing.T, replies string) {
 		conn, _ := net.Pipe()
 		defer conn.Close()
 		u := mailURL{auth: "none", from: "a@b", to: []string{"c@d"}, startTLS: true}
-		server := cannedConn{conn, strings.NewReader(replies)}
-		client := &smtpClient{url: u, tls: &tls.Config{}, dial: func() (net.Conn, error) { return server, nil }}
-		taken, err := sendMail(client, mailBatch(1+len(replies)%3, ""))
+		server := cannedConn{conn, iotest.OneByteReader(strings.NewReader(replies))} // no session reads ahead into the next
+		taken, err := sendMail(u, mailBatch(1+len(replies)%3, ""), func(l letter) error { return u.deliver(server, &tls.Config{}, l) })
 		if (taken > 0) != (err == nil) || (taken > 0 && !strings.Contains(replies, "354")) {
 			t.Errorf("%d taken, %v", taken, err)
 		}

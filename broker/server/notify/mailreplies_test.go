@@ -7,24 +7,25 @@ import (
 	"testing"
 )
 
-// sendTo sends a batch to a server that follows one script for each connection, and then repeats the last. It returns
+// sendTo sends a batch to a server that follows one script across all connections. It returns what send returned, and
 // everything that the client said.
-func sendTo(t *testing.T, to sender, listener net.Listener, batch []message, scripts ...smtpScript) (string, error) {
+func sendTo(t *testing.T, to sender, listener net.Listener, batch []message, script smtpScript) (int, string, error) {
 	heard := make(chan string)
 	go func() {
 		var all strings.Builder
-		for i := 0; ; i++ {
+		turns := map[string]int{}
+		for {
 			conn, err := listener.Accept()
 			if err != nil {
 				heard <- all.String()
 				return
 			}
-			all.WriteString(scripts[min(i, len(scripts)-1)].serve(conn))
+			all.WriteString(script.resume(conn, turns))
 		}
 	}()
-	_, err := to.send(t.Context(), batch)
+	taken, err := to.send(t.Context(), batch)
 	listener.Close()
-	return <-heard, err
+	return taken, <-heard, err
 }
 
 func TestMailIsDroppedOnlyIfRecipientOrContentIsRejected(t *testing.T) {
@@ -56,7 +57,7 @@ func TestMailIsDroppedOnlyIfRecipientOrContentIsRejected(t *testing.T) {
 		{"RCPT", "501 5.1.3 Bad recipient address syntax", true},
 	} {
 		to, listener := listenForMail(t, "", "")
-		_, err := sendTo(t, to, listener, mailBatch(1, ""), smtpScript{c.step: c.reply})
+		_, _, err := sendTo(t, to, listener, mailBatch(1, ""), smtpScript{c.step: c.reply})
 		if err == nil || errors.Is(err, errRejected) != c.isDropped || !strings.Contains(err.Error(), c.reply[len(c.reply)-10:]) {
 			t.Errorf("%+v: %v", c, err)
 		}
@@ -65,8 +66,7 @@ func TestMailIsDroppedOnlyIfRecipientOrContentIsRejected(t *testing.T) {
 
 func TestARefusedMailIsReplacedByANoticeEvenIfTheServerHangsUp(t *testing.T) {
 	to, listener := listenForMail(t, "", "")
-	heard, err := sendTo(t, to, listener, mailBatch(1, "lottery"), smtpScript{".": "550 no", "RSET": "hang up"},
-		smtpScript{".": "250 ok|550 no"})
+	_, heard, err := sendTo(t, to, listener, mailBatch(1, "lottery"), smtpScript{".": "550 no|250 ok|550 no", "QUIT": "hang up"})
 	mails := strings.Split(heard, "DATA\n")[1:]
 	if !errors.Is(err, errRejected) || len(mails) != 3 || !strings.Contains(mails[1], "refused notification 0") ||
 		strings.Contains(mails[1], "lottery") {

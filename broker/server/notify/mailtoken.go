@@ -1,18 +1,16 @@
 package notify
 
 import (
-	"cmp"
 	"context"
-	"encoding/json/jsontext"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
 )
 
 // oauthClient holds the options of a mail URL that say how to get an access token.
@@ -38,18 +36,17 @@ func (u mailURL) checkOAuth() error {
 // tokenSource gets access tokens with client credentials or a refresh token (RFC 6749, sections 4.4 and 6).
 type tokenSource struct {
 	// mu guards the fields below. It is held during a token request, so that parallel mails share one token.
-	mu      sync.Mutex
-	client  oauthClient
-	token   string
-	renewAt time.Time
+	mu     sync.Mutex
+	client oauthClient
+	token  string
+	expiry time.Time
 }
 
-// get returns the current token, or a new one once half of its lifetime has passed.
+// get returns the current token, or a new one if it could expire while a mail is being sent.
 func (s *tokenSource) get(ctx context.Context) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := time.Now()
-	if now.Before(s.renewAt) {
+	if time.Until(s.expiry) > sendTimeout {
 		return s.token, nil
 	}
 
@@ -59,9 +56,9 @@ func (s *tokenSource) get(ctx context.Context) (string, error) {
 	}
 
 	s.token = issued.AccessToken
-	s.renewAt = now.Add(issued.lifetime() / 2)
+	s.expiry = issued.Expiry
 	if s.client.refreshToken != "" {
-		s.client.refreshToken = cmp.Or(issued.RefreshToken, s.client.refreshToken)
+		s.client.refreshToken = issued.RefreshToken
 	}
 	return s.token, nil
 }
@@ -70,54 +67,29 @@ func (s *tokenSource) get(ctx context.Context) (string, error) {
 func (s *tokenSource) discard() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.renewAt = time.Time{}
+	s.expiry = time.Time{}
 }
 
 // requestToken fetches an OAuth access token. It verifies the token server with the system's CAs, because the
 // destination's own TLS settings apply only to the mail server.
-func (c oauthClient) requestToken(ctx context.Context) (issuedToken, error) {
-	form := url.Values{"grant_type": {"client_credentials"}, "client_id": {c.id}}
-	if c.refreshToken != "" {
-		form.Set("grant_type", "refresh_token")
-	}
-	for name, value := range map[string]string{"client_secret": c.secret, "refresh_token": c.refreshToken, "scope": c.scope} {
-		if value != "" {
-			form.Set(name, value)
-		}
+func (c oauthClient) requestToken(ctx context.Context) (*oauth2.Token, error) {
+	config := clientcredentials.Config{TokenURL: c.tokenURL, ClientID: c.id, ClientSecret: c.secret,
+		Scopes: strings.Fields(c.scope), AuthStyle: oauth2.AuthStyleInParams}
+	if c.refreshToken != "" { // oauth2.Config would refresh without sending the scope
+		config.EndpointParams = url.Values{"grant_type": {"refresh_token"}, "refresh_token": {c.refreshToken}}
 	}
 
 	provider := newHTTPSender(nil, "", []string{c.secret, c.refreshToken})
 	defer provider.client.CloseIdleConnections()
-	a, err := provider.call(ctx, http.MethodPost, c.tokenURL,
-		http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, []byte(form.Encode()))
-	switch {
-	case certificateAdvice(err) != "":
-		return issuedToken{}, errors.New("its certificate cannot be verified with the system's CA certificates")
-	case err != nil:
-		return issuedToken{}, err
-	case a.status/100 != 2:
-		return issuedToken{}, refuse(a, false, provider.secrets)
+	token, err := config.Token(context.WithValue(ctx, oauth2.HTTPClient, provider.client))
+	if refused, is := errors.AsType[*oauth2.RetrieveError](err); is {
+		a := provider.readAnswer(refused.Response)
+		a.body = refused.Body
+		return nil, refuse(a, false, provider.secrets)
+	} else if certificateAdvice(err) != "" {
+		return nil, errors.New("its certificate cannot be verified with the system's CA certificates")
+	} else if failed, is := errors.AsType[*url.Error](err); is {
+		return nil, provider.withoutSecrets(failed.Err) // the outer error quotes the URL
 	}
-	return parseToken(a.body)
-}
-
-type issuedToken struct {
-	AccessToken  string         `json:"access_token"`
-	RefreshToken string         `json:"refresh_token"`
-	ExpiresIn    jsontext.Value `json:"expires_in"` // seconds, which some providers put in quotes
-}
-
-// parseToken does not quote the response in its error, because it may contain a token.
-func parseToken(body []byte) (issuedToken, error) {
-	var issued issuedToken
-	if json.Unmarshal(body, &issued) != nil || issued.AccessToken == "" {
-		return issuedToken{}, errors.New("the response has no access_token")
-	}
-	return issued, nil
-}
-
-// lifetime returns how long the token is valid, or 0 if the provider did not say.
-func (t issuedToken) lifetime() time.Duration {
-	seconds, _ := strconv.ParseUint(strings.Trim(string(t.ExpiresIn), `"`), 10, 32)
-	return time.Duration(seconds) * time.Second
+	return token, err
 }

@@ -23,6 +23,7 @@ func startTokenEndpoint(t *testing.T, grant, expiresIn string) (options string) 
 			http.Error(w, fmt.Sprintf(`{"error":"invalid_client","error_description":%q}`, r.PostForm.Encode()), 400)
 			return
 		}
+		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, `{"access_token":"access%d","refresh_token":"refresh%[1]d","expires_in":%s}`, issued.Add(1), expiresIn)
 	}))
 	t.Cleanup(server.Close)
@@ -49,7 +50,7 @@ func TestMailRenewsItsOAuthToken(t *testing.T) {
 			{0, "access3", "235 ok", "<nil>"},
 		} {
 			tokens := to.(*mailer).tokens
-			tokens.renewAt = tokens.renewAt.Add(-step.after)
+			tokens.expiry = tokens.expiry.Add(-step.after)
 			replies <- step.reply
 			if _, err := to.send(t.Context(), mailBatch(1, "")); !strings.Contains(fmt.Sprint(err), step.want) || errors.Is(err, errRejected) {
 				t.Fatalf("%s, step %d: %v", c.grant, i, err)
@@ -64,19 +65,32 @@ func TestMailRenewsItsOAuthToken(t *testing.T) {
 
 func TestMailIsRetriedWhileOAuthClientSecretIsWrong(t *testing.T) {
 	to, listener := listenForMail(t, "pim@", startTokenEndpoint(t, "refresh_token", "60")+"&clientsecret=hunter+3&refreshtoken=refresh0")
-	_, err := sendTo(t, to, listener, mailBatch(1, ""), smtpScript{})
+	_, _, err := sendTo(t, to, listener, mailBatch(1, ""), smtpScript{})
 	if got := fmt.Sprint(err); errors.Is(err, errRejected) || !strings.Contains(got, "invalid_client") ||
 		strings.Contains(got, "hunter") || strings.Contains(got, "refresh0") {
 		t.Error(err)
 	}
 }
 
-func FuzzTokenResponse(f *testing.F) {
-	f.Add(`{"access_token":"a","expires_in":99999999999999999999}`)
-	f.Add(`{"access_token":"","expires_in":"-1"}`)
-	f.Fuzz(func(t *testing.T, body string) {
-		if issued, err := parseToken([]byte(body)); (err == nil) != (issued.AccessToken != "") || issued.lifetime() < 0 {
-			t.Errorf("%+v, %v", issued, err)
+func TestOAuthFailureNamesItsCauseAndNoSecret(t *testing.T) {
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the credentials followed a redirect to another server")
+	}))
+	defer elsewhere.Close()
+	for want, respond := range map[string]http.HandlerFunc{
+		"redirects to another server": http.RedirectHandler(elsewhere.URL, http.StatusTemporaryRedirect).ServeHTTP,
+		"missing access_token":        func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"id_token":"hunter2"}`) },
+		"EOF":                         func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
+		"503 Service Unavailable: ***": func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, strings.Repeat("hunter2 ", 1<<18), http.StatusServiceUnavailable)
+		},
+	} {
+		server := httptest.NewServer(respond)
+		tokens := tokenSource{client: oauthClient{tokenURL: server.URL + "/?key=hunter3", id: "app", secret: "hunter2"}}
+		_, err := tokens.get(t.Context())
+		server.Close()
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "hunter") || len(got) > 2*maxError {
+			t.Errorf("want %q, got %.1000s", want, got)
 		}
-	})
+	}
 }
