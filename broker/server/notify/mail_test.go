@@ -266,6 +266,8 @@ func FuzzLetter(f *testing.F) {
 	f.Add("a\r\nBcc: x@y", "=?utf-8?q?granted?=", strings.Repeat("ü", 900))
 	f.Add("", strings.Repeat("ü", 900), "")
 	f.Add(strings.Repeat("\x00ü", 100), strings.Repeat("x", 73)+"  "+strings.Repeat("x", 73), "")
+	f.Add(`Zugänge\PIM`, "", "")
+	f.Add(`CORP\"PIM"`, "", "")
 	f.Add(strings.Repeat("\xff", maxFromName), "", "")
 	f.Fuzz(func(t *testing.T, name, preview, why string) {
 		l := letter{from: "pim@test", fromName: name[:min(len(name), maxFromName)], to: "a@test", date: time.Unix(1e9, 0)}

@@ -3,12 +3,13 @@ package notify
 import (
 	"crypto/sha256"
 	"fmt"
-	"net/mail"
+	"mime"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
-	gomail "github.com/wneessen/go-mail"
+	"github.com/wneessen/go-mail"
 
 	"pim-ssh/broker/lib/text"
 )
@@ -21,23 +22,28 @@ type letter struct {
 	deployment         string
 }
 
-func (l letter) message() *gomail.Msg {
-	m := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
+func (l letter) message() *mail.Msg {
+	m := mail.NewMsg(mail.WithNoDefaultUserAgent())
 	m.SetDateWithValue(l.date.UTC())
 	m.SetMessageIDWithValue(l.id())
 	m.SetGenHeader("Auto-Submitted", "auto-generated")
 	m.SetGenHeader("X-Auto-Response-Suppress", "OOF, AutoReply") // Exchange's equivalent of Auto-Submitted
 
 	// go-mail's own From and To reject or mangle an address without a domain.
-	name := strings.TrimSuffix((&mail.Address{Name: text.Printable(l.fromName)}).String(), "<@>")
-	m.SetGenHeaderPreformatted("From", name+"<"+l.from+">")
+	from := "<" + l.from + ">"
+	if name := text.Printable(l.fromName); !isASCII(name) {
+		from = mime.BEncoding.Encode("utf-8", name) + " " + from
+	} else if name != "" {
+		from = strconv.Quote(name) + " " + from
+	}
+	m.SetGenHeaderPreformatted("From", from)
 	m.SetGenHeaderPreformatted("To", l.to)
 
 	// Break up text that looks like a MIME encoded word. A mail client would decode it and show a different subject.
 	subject := strings.ReplaceAll(text.Printable(l.subject), "=?", "= ?")
 	// go-mail can fold repeated spaces into a blank line, which some readers take for the end of the headers.
 	m.Subject(strings.Join(strings.Fields(subject), " "))
-	m.SetBodyString(gomail.TypeTextPlain, l.subject+"\n"+l.body+"\n")
+	m.SetBodyString(mail.TypeTextPlain, l.subject+"\n"+l.body+"\n")
 	return m
 }
 
