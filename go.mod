@@ -1,6 +1,6 @@
 module pim-ssh
 
-go 1.27.0
+go 1.27.5
 
 // Packages are staged there, with a copy of the example bot.
 ignore ./build
