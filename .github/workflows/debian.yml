@@ -10,10 +10,10 @@ permissions:
   contents: read
 jobs:
   make:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 150
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false

@@ -6,14 +6,14 @@ on:
 permissions: {}
 jobs:
   release:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     permissions:
       contents: write
     outputs:
       checksums: ${{ steps.checksums.outputs.base64 }}
     container: golang:1.27-bookworm # releases are built on Debian 12
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: make release
@@ -30,7 +30,7 @@ jobs:
   # This is a job of its own, after the release is published, so that no failure of it can hold up a release.
   attest:
     needs: release
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     permissions:
       id-token: write
       attestations: write

@@ -15,14 +15,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        system: [ubuntu-22.04, ubuntu-24.04, ubuntu-24.04-arm]
+        system: [ubuntu-22.04, ubuntu-24.04, ubuntu-24.04-arm, ubuntu-26.04]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
           check-latest: true
@@ -30,10 +30,10 @@ jobs:
       # Everything runs in one sudo, because enforcing cancels the runner's sudo rule.
       - run: sudo env "PATH=$PATH" sh -ec 'packaging/test/machine/prepare-runner.sh; make test-machine DISPOSABLE=yes'
   without-root:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-24.04 # these tests are written for the original sudo, and 26.04 has sudo-rs
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
           check-latest: true
@@ -43,13 +43,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        system: [macos-15, windows-2025]
+        system: [macos-26, windows-2025]
     runs-on: ${{ matrix.system }}
     env:
       CGO_ENABLED: "0"
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
           check-latest: true
