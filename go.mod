@@ -2,6 +2,10 @@ module pim-ssh
 
 go 1.27.5
 
+// On macOS and Windows, use the system's trust store even if SSL_CERT_FILE or SSL_CERT_DIR is set. Other tools point
+// them at bundles of their own, which lack a company's CA.
+godebug x509sslcertoverrideplatform=0
+
 // Packages are staged there, with a copy of the example bot.
 ignore ./build
 
