@@ -83,6 +83,7 @@ static enum service_kind kind_of(const char *service)
 		{ "doas", SERVICE_CALLER },
 		{ "polkit-1", SERVICE_POLKIT },
 		{ "systemd-run0", SERVICE_RUN0 },
+		{ "systemd-ptybroker-shell", SERVICE_RUN0 }, /* run0 without a command, from systemd 263 */
 		{ "su", SERVICE_TARGET },
 		{ "su-l", SERVICE_TARGET },
 		{ "chfn", SERVICE_PROFILE }, /* PAM_USER is the caller: adduser calls chfn and chsh as root */

@@ -63,6 +63,8 @@ func TestSudoDoasAndPkexecAreCheckedAgainstGrants(t *testing.T) {
 		{"run0", "service=systemd-run0 user=root sudo_uid=61001" + all, refused + "; ok; ok"},
 		{"run0 by nobody known", "service=systemd-run0 user=root account", refused},
 		{"run0 by root", "service=systemd-run0 user=root sudo_uid=0" + all, passes},
+		{"run0's shell", "service=systemd-ptybroker-shell user=root sudo_uid=61001" + all, refused + "; ok; ok"},
+		{"run0's shell by root", "service=systemd-ptybroker-shell user=root sudo_uid=0" + all, passes},
 		{"run0 as another account", "service=systemd-run0" + all, passes},
 		{"run0 on a host that observes", "service=systemd-run0" + observing + "account", "ask A; ok"},
 		{"su to a role's account", "service=su user=postgres" + user + all, refused + "; ok; ok"},
