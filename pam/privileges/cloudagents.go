@@ -68,7 +68,7 @@ var cloudAgents = []CloudAgent{{
 	Name:      "tailscale-ssh",
 	what:      "Tailscale SSH can log users in as root without sshd or sudo",
 	control:   "the ssh rules of your tailnet's policy let in",
-	turnOff:   "tailscale set --ssh=false",
+	turnOff:   "tailscale set --ssh=false, and from Tailscale 1.102 also --remote-config=false",
 	alsoStops: "all sessions through Tailscale SSH, perhaps your own, so first check that sshd lets you in",
 	units:     []string{"tailscaled"},
 	isOff:     tailscaleSSHIsOff,

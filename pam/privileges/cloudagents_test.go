@@ -97,6 +97,8 @@ var agentSettings = map[string]struct {
 		tailscaleState("_current-profile", "profile-a1b2", "profile-a1b2", withSSH, "profile-c3d4", withoutSSH)}},
 	"Tailscale SSH in another profile": {"tailscaled", "off", []string{tailscaleStateFile,
 		tailscaleState("_current-profile", "profile-c3d4", "profile-a1b2", withSSH, "profile-c3d4", withoutSSH, "_daemon", withSSH)}},
+	"Tailscale's admins can turn SSH on": {"tailscaled", "on", []string{tailscaleProgram,
+		tailscaleAnswers(`{"RunSSH": false, "RemoteConfig": true}`)}},
 	"Tailscale before profiles": {"tailscaled", "on", []string{tailscaleStateFile, tailscaleState("_daemon", withSSH)}},
 	"Tailscale never logged in": {"tailscaled", "off", []string{tailscaleStateFile, tailscaleState()}},
 	"Tailscale's first state":   {"tailscaled", "off", []string{tailscaleStateFile, "{}"}},

@@ -60,9 +60,9 @@ func tailscaleSSHIsOff(ctx context.Context, m Machine) (bool, error) {
 	if err != nil {
 		saved, err = m.savedTailscalePrefs()
 	}
-	var prefs struct{ RunSSH bool }
+	var prefs struct{ RunSSH, RemoteConfig bool } // RemoteConfig lets the tailnet's admins turn SSH on at any time
 	err = errors.Join(err, json.Unmarshal(saved, &prefs))
-	return !prefs.RunSSH, err
+	return !prefs.RunSSH && !prefs.RemoteConfig, err
 }
 
 // savedTailscalePrefs returns the preferences with which tailscaled will start.
