@@ -23,33 +23,30 @@
 /* If this marker exists, DISK_LIST is not read, because the disk may hang. */
 #define RUN_LIST_IS_CURRENT "/run/pim-ssh/blocked-keys-current"
 
-/* The types of keys that a policy can list, and how many strings a public key has after its type. */
-static const struct key_type {
-	const char *plain, *certificate;
-	size_t fields;
+/*
+ * How many strings a public key has after its type. Other types, such as Ed25519 and ML-DSA, have one. Only a part of
+ * the name is compared, because sshd also accepts the names of signature algorithms, such as webauthn-sk-ecdsa-….
+ */
+static const struct {
+	const char *part;
+	size_t count;
 } types[] = {
-	{ "ssh-ed25519", "ssh-ed25519-cert-v01@openssh.com", 1 },
-	{ "ssh-rsa", "ssh-rsa-cert-v01@openssh.com", 2 },
-	{ "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp256-cert-v01@openssh.com", 2 },
-	{ "sk-ssh-ed25519@openssh.com", "sk-ssh-ed25519-cert-v01@openssh.com", 2 },
-	{ "sk-ecdsa-sha2-nistp256@openssh.com", "sk-ecdsa-sha2-nistp256-cert-v01@openssh.com", 3 },
-	/* A policy cannot list the key types below, but a blocked key can sign a certificate for such a key. */
-	{ "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp384-cert-v01@openssh.com", 2 },
-	{ "ecdsa-sha2-nistp521", "ecdsa-sha2-nistp521-cert-v01@openssh.com", 2 },
-	{ "ssh-dss", "ssh-dss-cert-v01@openssh.com", 4 },
+	{ "sk-ecdsa-sha2-", 3 },
+	{ "sk-ssh-ed25519", 2 },
+	{ "ecdsa-sha2-", 2 },
+	{ "ssh-rsa", 2 },
+	{ "rsa-sha2-", 2 },
+	{ "ssh-dss", 4 },
 };
-
-/* For an unknown certificate type, assume that the key is a single string, as it is for ML-DSA. */
-static const struct key_type newer_type = { "", "", 1 };
 
 struct bytes {
 	const uint8_t *at;
 	size_t size;
 };
 
-/* A public key, whose fields point into a decoded buffer. A key with a NULL type matches no other key. */
+/* A public key, whose fields point into a decoded buffer. If its first field is empty, it matches no other key. */
 struct key {
-	const struct key_type *type;
+	size_t count;
 	struct bytes fields[4];
 };
 
@@ -92,34 +89,29 @@ static struct bytes take_string(struct bytes *from)
 	return take(from, size);
 }
 
-/* Compares b with name. Like sshd, it reads b only up to its first NUL. */
-static bool is_name(struct bytes b, const char *name)
+static bool contains(struct bytes b, const char *part)
 {
-	size_t size = strnlen((const char *)b.at, b.size);
+	return memmem(b.at, b.size, part, strlen(part)) != NULL;
+}
 
-	return size == strlen(name) && memcmp(b.at, name, size) == 0;
+static size_t count_fields(struct bytes name)
+{
+	for (size_t i = 0; i < sizeof types / sizeof types[0]; i++)
+		if (contains(name, types[i].part))
+			return types[i].count;
+	return 1;
 }
 
 /* Reads a public key or a certificate (PROTOCOL.certkeys). For a certificate, *signer is set to its CA's key. */
 static struct key read_key(struct bytes blob, struct bytes *signer)
 {
 	struct bytes name = take_string(&blob);
-	struct key key = { 0 };
-	bool certificate = false;
-
-	for (size_t i = 0; i < sizeof types / sizeof types[0] && !key.type; i++) {
-		certificate = is_name(name, types[i].certificate);
-		if (certificate || is_name(name, types[i].plain))
-			key.type = &types[i];
-	}
-	if (!key.type && memmem(name.at, name.size, "-cert", 5)) {
-		key.type = &newer_type;
-		certificate = true;
-	}
+	struct key key = { .count = count_fields(name) };
+	bool certificate = contains(name, "-cert");
 
 	if (certificate)
 		(void)take_string(&blob); /* nonce */
-	for (size_t i = 0; key.type && i < key.type->fields; i++) {
+	for (size_t i = 0; i < key.count; i++) {
 		key.fields[i] = take_string(&blob);
 		while (key.fields[i].size > 0 && key.fields[i].at[0] == 0) /* sshd takes numbers with leading zeros */
 			(void)take(&key.fields[i], 1);
@@ -150,9 +142,9 @@ static struct key parse_key(char *text, struct bytes *signer)
 
 static bool same_key(const struct key *a, const struct key *b)
 {
-	if (!a->type || a->type != b->type)
+	if (a->fields[0].size == 0 || a->count != b->count)
 		return false;
-	for (size_t i = 0; i < a->type->fields; i++)
+	for (size_t i = 0; i < a->count; i++)
 		if (a->fields[i].size != b->fields[i].size || memcmp(a->fields[i].at, b->fields[i].at, a->fields[i].size) != 0)
 			return false;
 	return true;

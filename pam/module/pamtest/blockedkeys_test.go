@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -126,15 +127,41 @@ func TestBlockedKeysOfEveryTypeAreRefused(t *testing.T) {
 	if blocks(t, keys[0].Marshal(), keys[3].Marshal()) {
 		t.Error("a key blocks the security key with the same point")
 	}
-	afterKey := certificate(others[0], keys[1])[len(wireStrings(ssh.CertAlgoED25519v01, "nonce"))+4+ed25519.PublicKeySize:]
-	ofNewType := append(wireStrings("ssh-mldsa44-ed25519-cert", "nonce", string(make([]byte, 1344))), afterKey...)
-	if !blocks(t, keys[1].Marshal(), ofNewType) || blocks(t, keys[0].Marshal(), ofNewType) {
-		t.Error("the signer of a certificate of a newer type is not found")
-	}
 	var plain struct{ Type, E, N string }
 	must(t, ssh.Unmarshal(keys[2].Marshal(), &plain))
 	if !blocks(t, keys[2].Marshal(), wireStrings(ssh.CertAlgoRSAv01+"\x00", "nonce", "\x00"+plain.E, "\x00"+plain.N)) {
 		t.Error("a certificate passes that spells the key in another way")
+	}
+}
+
+// A blocked key can sign a certificate for any type of key that sshd knows, under any name that sshd accepts for it.
+func TestBlockedSignerIsFoundInCertificatesOfEveryType(t *testing.T) {
+	keys := keysOfEveryType(t)
+	other, signer := keys[0], keys[1]
+	afterKey := certificate(other, signer)[len(wireStrings(ssh.CertAlgoED25519v01, "nonce"))+4+ed25519.PublicKeySize:]
+	for name, fields := range map[string][]string{
+		"ssh-mldsa44-ed25519-cert":                             {"key"},
+		"ssh-mldsa87-p384-cert":                                {"key"},
+		"ecdsa-sha2-nistp521-cert-v01@openssh.com":             {"nistp521", "point"},
+		"sk-ecdsa-sha2-nistp384-cert-v01@openssh.com":          {"nistp384", "point", "ssh:"},
+		"webauthn-sk-ecdsa-sha2-nistp256-cert-v01@openssh.com": {"nistp256", "point", "ssh:"},
+		"webauthn-sk-ecdsa-sha2-nistp384-cert-v01@openssh.com": {"nistp384", "point", "ssh:"},
+		"rsa-sha2-512-cert-v01@openssh.com":                    {"e", "n"},
+		"ssh-dss-cert-v01@openssh.com":                         {"p", "q", "g", "y"},
+	} {
+		shown := slices.Concat(wireStrings(name, "nonce"), wireStrings(fields...), afterKey)
+		if !blocks(t, signer.Marshal(), shown) || blocks(t, other.Marshal(), shown) {
+			t.Errorf("%s: the signer is not found", name)
+		}
+	}
+}
+
+func TestUnreadableBlockedKeyBlocksNothing(t *testing.T) {
+	key := keysOfEveryType(t)[0].Marshal()
+	for _, blocked := range [][]byte{nil, []byte("junk"), key[:len(key)-1]} {
+		if blocks(t, blocked, key) {
+			t.Errorf("%q blocks a key", blocked)
+		}
 	}
 }
 
