@@ -37,7 +37,8 @@ func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (i
 }
 
 // defaultIdentities are the key files in ~/.ssh that ssh tries if no IdentityFile is configured.
-var defaultIdentities = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk"}
+var defaultIdentities = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk",
+	"id_ecdsa384_sk", "id_mldsa44_ed25519", "id_mldsa87_p384"}
 
 // offer returns the ssh options that say which keys to log in with. For the user's personal account, their ordinary SSH
 // keys follow the grant's certificate. Those keys may still work if pim-hostd is down and the host cannot check the
