@@ -14,8 +14,8 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/aws/smithy-go/aws-http-auth v1.2.3
 	github.com/boombuler/barcode v1.2.0
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/coreos/go-oidc/v3 v3.22.0
 	github.com/coreos/go-systemd/v22 v22.8.0
 	github.com/cpuguy83/go-md2man/v2 v2.0.7
@@ -40,7 +40,7 @@ require (
 	github.com/tidwall/btree/v2 v2.0.0
 	github.com/wneessen/go-mail v0.8.2
 	github.com/yuin/goldmark/v2 v2.2.1
-	github.com/zitadel/oidc/v3 v3.57.1
+	github.com/zitadel/oidc/v3 v3.57.3
 	go.etcd.io/bbolt v1.5.1
 	golang.org/x/crypto v0.62.0
 	golang.org/x/mod v0.44.0
