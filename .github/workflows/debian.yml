@@ -10,7 +10,7 @@ permissions:
   contents: read
 jobs:
   make:
-    runs-on: ubuntu-26.04
+    runs-on: ubuntu-24.04 # the AppArmor step below is written for this release
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@v7
