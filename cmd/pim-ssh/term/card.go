@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	pretty "github.com/jedib0t/go-pretty/v6/text"
+
 	"pim-ssh/broker/lib/lists"
 )
 
@@ -114,7 +116,7 @@ func (c Card) text(columns int, colour bool) string {
 		}
 		label := Escape(f.Label)
 		for _, line := range f.wrapped(beside) {
-			b.WriteString("  " + pad(label, 10) + "  " + f.Tone.paint(line, colour) + "\n")
+			b.WriteString("  " + pretty.Pad(label, 10, ' ') + "  " + f.Tone.paint(line, colour) + "\n")
 			label = ""
 		}
 	}
@@ -151,8 +153,4 @@ func shellRows(command string, columns int) (rows []string) {
 		rows = append(rows, rest[:cut]+mark)
 		rest = rest[cut:]
 	}
-}
-
-func pad(safe string, columns int) string {
-	return safe + strings.Repeat(" ", max(0, columns-width(safe)))
 }

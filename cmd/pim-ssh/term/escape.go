@@ -6,6 +6,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	pretty "github.com/jedib0t/go-pretty/v6/text"
 )
 
 // marksInARow is how many combining marks may follow one letter; more of them pile up over neighbouring lines.
@@ -81,14 +83,7 @@ func writeEscaped(b *strings.Builder, r rune) {
 }
 
 // Brief escapes text and truncates it to the given width. Truncated text ends in "…".
-func Brief(text string, columns int) string {
-	safe := Escape(text)
-	if width(safe) <= columns {
-		return safe
-	}
-	cut := fit(safe, columns-1)
-	return safe[:cut] + "…"
-}
+func Brief(text string, columns int) string { return pretty.Snip(Escape(text), columns, "…") }
 
 // Block escapes text and wraps it to the given width. It never truncates, so that an approver sees all of the text.
 func Block(text string, columns int) []string {
@@ -111,7 +106,7 @@ func Block(text string, columns int) []string {
 func fit(safe string, columns int) int {
 	used := 0
 	for i, r := range safe {
-		used += runeWidth(r)
+		used += RuneWidth(r)
 		if used > columns && i > 0 {
 			return i
 		}
@@ -119,24 +114,11 @@ func fit(safe string, columns int) int {
 	return len(safe)
 }
 
-// width returns an upper bound on the display width. Runes from U+1100 on count as two columns, though some take one.
-func width(safe string) int {
-	n := 0
-	for _, r := range safe {
-		n += runeWidth(r)
-	}
-	return n
-}
+// width returns how many columns escaped text takes. Colours take none.
+func width(safe string) int { return pretty.StringWidthWithoutEscSequences(safe) }
 
-func runeWidth(r rune) int {
-	switch {
-	case r >= 0x1100 && r != '…' && r != '│':
-		return 2
-	case unicode.Is(unicode.M, r):
-		return 0
-	}
-	return 1
-}
+// RuneWidth returns how many columns a visible rune takes: 0, 1 or 2.
+func RuneWidth(r rune) int { return pretty.RuneWidth(r) }
 
 // escapeJSON replaces invisible runes in encoded JSON with \uXXXX, so that it is safe to print. Such runes can only
 // occur inside strings, so the decoded value does not change.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
+	pretty "github.com/jedib0t/go-pretty/v6/text"
 )
 
 const (
@@ -91,7 +92,7 @@ func (tab Table) forPipe() string {
 	for _, line := range lines {
 		last := len(line) - 1
 		for i, cell := range line[:last] {
-			b.WriteString(pad(cell, widths[i]) + columnGap)
+			b.WriteString(pretty.Pad(cell, widths[i], ' ') + columnGap)
 		}
 		b.WriteString(strings.TrimRight(line[last], " ") + "\n")
 	}

@@ -34,6 +34,20 @@ func TestTableIsNarrowedToFitATerminalButNotWhenPiped(t *testing.T) {
 	}
 }
 
+func TestAccentedAndWideNamesAreAlignedAndNotCut(t *testing.T) {
+	for _, name := range []string{"Nguyễn", "Nguye\u0302\u0303n", "山田花"} {
+		if got := Brief(name, 6); got != name {
+			t.Errorf("%+q is cut to %+q in six columns", name, got)
+		}
+		tab := plainTable([]string{"USER", "ROLE"}, [][]string{{name, "root"}}, false)
+		for _, columns := range []int{0, 12} {
+			if got := printed(Options{Columns: columns}, tab); got != "USER    ROLE\n"+name+"  root\n" {
+				t.Errorf("%+q at %d columns:\n%s", name, columns, got)
+			}
+		}
+	}
+}
+
 func TestTableThatMustShowEverythingWrapsInsteadOfTruncating(t *testing.T) {
 	tab := grantsTable()
 	tab.Whole = true

@@ -4,8 +4,6 @@ import (
 	"math"
 	"strings"
 
-	pretty "github.com/jedib0t/go-pretty/v6/text"
-
 	"pim-ssh/broker/lib/text"
 )
 
@@ -14,7 +12,7 @@ const (
 	// another user cannot look like a hint.
 	continuation = "    "
 	// glue marks a space that must not become a line break. Escaped text never contains it.
-	glue = "\x00"
+	glue = "\u00a0"
 )
 
 // copyable matches text that must not be wrapped, because users may copy it.
@@ -47,7 +45,7 @@ func Wrap(safe string, columns int, indent string) string {
 		row := strings.TrimSuffix(line, sentence)
 		margin := row + indent
 		for i, word := range strings.SplitAfter(glueCommands(sentence, columns-len(margin)), " ") {
-			overflows := width(pretty.StripEscape(row+strings.TrimSpace(word))) > columns
+			overflows := width(row+strings.TrimSuffix(word, " ")) > columns
 			// Never break right after the first word (i == 1), which could leave a label such as "try:" alone on its
 			// line.
 			if overflows && i > 1 && word != "" {

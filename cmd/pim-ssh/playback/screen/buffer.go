@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Span is a run of visible runes with the same style.
@@ -54,7 +56,7 @@ func (r row) spans() (spans []Span) {
 				text.WriteRune(c.mark)
 			}
 		}
-		isWide = c.r > 0 && widthOf(c.r) == 2
+		isWide = c.r > 0 && term.RuneWidth(c.r) == 2
 		if x == len(r)-1 || r[x+1].style != c.style {
 			spans = append(spans, Span{text.String(), c.style.classes()})
 			text.Reset()

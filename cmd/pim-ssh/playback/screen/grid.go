@@ -3,6 +3,8 @@ package screen
 import (
 	"slices"
 	"strings"
+
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // The maximum screen size. A recording of a larger terminal is played at this size.
@@ -99,7 +101,7 @@ func (s *grid) move(x, y int) {
 func (s *grid) payload(string) {}
 
 func (s *grid) print(r rune) {
-	width := widthOf(r)
+	width := term.RuneWidth(r)
 	if width == 0 {
 		if line := s.rows[s.at.y]; s.at.x > 0 && s.at.x <= len(line) {
 			line[s.at.x-1].mark = r

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Margin is the prefix of each line of a recording's output.
@@ -126,7 +128,7 @@ func (s *Screen) linesOf(r row) (lines []string) {
 			continue
 		}
 		shown := cmp.Or(max(c.r, 0), ' ')
-		width := widthOf(shown)
+		width := term.RuneWidth(shown)
 		filled += width
 		if filled > max(columns-len(Margin), 2) {
 			restyle(style{})
