@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"pim-ssh/broker/lib/text"
 )
 
 // helpWidth is the column at which help text is wrapped.
@@ -93,12 +95,12 @@ func spelling(f *flag.Flag) string {
 }
 
 // printParagraphs prints each paragraph wrapped, and followed by an empty line.
-func printParagraphs(w io.Writer, text string) {
-	if text == "" {
+func printParagraphs(w io.Writer, paragraphs string) {
+	if paragraphs == "" {
 		return
 	}
-	for paragraph := range strings.SplitSeq(text, "\n\n") {
-		fmt.Fprintf(w, "%s\n\n", strings.Join(wrap(paragraph, helpWidth), "\n"))
+	for paragraph := range strings.SplitSeq(paragraphs, "\n\n") {
+		fmt.Fprintf(w, "%s\n\n", strings.Join(text.WrapParagraph(paragraph, helpWidth), "\n"))
 	}
 }
 
@@ -110,22 +112,9 @@ func printColumns(w io.Writer, rows [][2]string) {
 	}
 	for _, row := range rows {
 		name := row[0]
-		for _, line := range wrap(row[1], helpWidth-width-len("     ")) {
+		for _, line := range text.WrapParagraph(row[1], helpWidth-width-len("     ")) {
 			fmt.Fprintf(w, "  %-*s   %s\n", width, name, line)
 			name = ""
 		}
 	}
-}
-
-// wrap breaks text at spaces into lines of at most width characters. A longer word gets a line to itself.
-func wrap(text string, width int) (lines []string) {
-	for word := range strings.FieldsSeq(text) {
-		last := len(lines) - 1
-		if last >= 0 && utf8.RuneCountInString(lines[last]+" "+word) <= width {
-			lines[last] += " " + word
-		} else {
-			lines = append(lines, word)
-		}
-	}
-	return lines
 }

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 )
 
@@ -92,17 +93,8 @@ func typedLine(command string) []string {
 }
 
 // wrapped breaks a line so that it fits the sheet, even as an indented command that is continued.
-func wrapped(text string) []string {
-	var lines []string
-	line := ""
-	for _, word := range strings.Fields(text) {
-		if line != "" && len(line)+1+len(word) > sheetColumns-len(commandIndent+` \`) {
-			lines = append(lines, line)
-			line = ""
-		}
-		line = strings.TrimSpace(line + " " + word)
-	}
-	return append(lines, line)
+func wrapped(line string) []string {
+	return text.WrapParagraph(line, sheetColumns-len(commandIndent+` \`))
 }
 
 // CustodianNames returns the names of the custodians in alphabetical order.

@@ -130,7 +130,7 @@ func (f Field) wrapped(columns int) []string {
 	}
 	var lines []string
 	for _, line := range f.Lines {
-		parts := wrapSudo(line, columns, Block)
+		parts := wrapSudo(line, columns, `\`, Block)
 		if f.IsShell {
 			parts = shellRows(line, columns)
 		}

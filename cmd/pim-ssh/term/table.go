@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
-	pretty "github.com/jedib0t/go-pretty/v6/text"
 )
 
 const (
@@ -69,47 +68,6 @@ func plainTable(header []string, rows [][]string, whole bool) Table {
 
 // PrintTable writes a table to stdout.
 func (t *Terminal) PrintTable(tab Table) {
-	if t.opt.Columns == 0 {
-		t.print(t.out, tab.forPipe())
-	} else {
-		t.print(t.out, t.fitted(tab))
-	}
-}
-
-func (tab Table) forPipe() string {
-	widths := make([]int, len(tab.Header))
-	var lines [][]string
-	for _, row := range slices.Concat([][]Cell{Cells(tab.Header...)}, tab.Rows) {
-		line := make([]string, len(row))
-		for i, cell := range row {
-			line[i] = Brief(cell.Text, tab.pipeLimit(i == len(row)-1))
-			widths[i] = max(widths[i], width(line[i]))
-		}
-		lines = append(lines, line)
-	}
-
-	var b strings.Builder
-	for _, line := range lines {
-		last := len(line) - 1
-		for i, cell := range line[:last] {
-			b.WriteString(pretty.Pad(cell, widths[i], ' ') + columnGap)
-		}
-		b.WriteString(strings.TrimRight(line[last], " ") + "\n")
-	}
-	return b.String()
-}
-
-func (tab Table) pipeLimit(last bool) int {
-	switch {
-	case tab.Whole:
-		return math.MaxInt32
-	case last:
-		return pipeLastColumn
-	}
-	return pipeColumn
-}
-
-func (t *Terminal) fitted(tab Table) string {
 	header := Cells(tab.Header...)
 	for i := range header {
 		header[i].Tone = Bold
@@ -129,13 +87,13 @@ func (t *Terminal) fitted(tab Table) string {
 		}
 		w.AppendRow(shown)
 	}
-	return w.Render() + "\n"
+	t.print(t.out, w.Render()+"\n")
 }
 
 func (t *Terminal) fittedCell(cell Cell, columns int, whole bool) string {
 	lines := []string{Brief(t.textOf(cell), columns)}
 	if whole {
-		lines = wrapSudo(t.textOf(cell), columns, Block)
+		lines = wrapSudo(t.textOf(cell), columns, `\`, Block)
 	}
 	for i, line := range lines {
 		lines[i] = cell.Tone.paint(line, t.opt.ColourResults)
@@ -145,6 +103,13 @@ func (t *Terminal) fittedCell(cell Cell, columns int, whole bool) string {
 
 // columnWidths returns the maximum width of each column. A column that is left out has width 0.
 func (t *Terminal) columnWidths(tab Table, rows [][]Cell) []int {
+	if t.opt.Columns == 0 {
+		if tab.Whole {
+			return slices.Repeat([]int{math.MaxInt32}, len(tab.Header))
+		}
+		return append(slices.Repeat([]int{pipeColumn}, len(tab.Header)-1), pipeLastColumn)
+	}
+
 	widths := make([]int, len(tab.Header))
 	for _, row := range rows {
 		for i, cell := range row {

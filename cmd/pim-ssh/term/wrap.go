@@ -40,29 +40,16 @@ func Wrap(safe string, columns int, indent string) string {
 		return safe
 	}
 
-	wrapLine := func(line string, columns int) (rows []string) {
+	wrapLine := func(line string, columns int) []string {
 		sentence := strings.TrimLeft(line, " ")
-		row := strings.TrimSuffix(line, sentence)
-		margin := row + indent
-		for i, word := range strings.SplitAfter(glueCommands(sentence, columns-len(margin)), " ") {
-			overflows := width(row+strings.TrimSuffix(word, " ")) > columns
-			// Never break right after the first word (i == 1), which could leave a label such as "try:" alone on its
-			// line.
-			if overflows && i > 1 && word != "" {
-				rows = append(rows, row)
-				row = margin
-			}
-			row += word
-		}
-		return append(rows, row)
+		own := strings.TrimSuffix(line, sentence)
+		// Never break after the first word, which could leave a label such as "try:" alone on its line.
+		sentence = strings.Replace(glueCommands(sentence, columns-len(own+indent)), " ", glue, 1)
+		return text.Wrap(own+sentence, columns, own+indent, width)
 	}
-
 	var rows []string
 	for line := range strings.SplitSeq(safe, "\n") {
-		rows = append(rows, wrapSudo(line, columns, wrapLine)...)
-	}
-	for i := range len(rows) - 1 {
-		rows[i] = strings.TrimRight(rows[i], " ")
+		rows = append(rows, wrapSudo(line, columns, ` \`, wrapLine)...)
 	}
 	return strings.ReplaceAll(strings.Join(rows, "\n"), glue, " ")
 }
