@@ -223,8 +223,7 @@ func (d *deployment) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	escapeQuotes := strings.NewReplacer("'", `'\''`).Replace
-	as := strings.NewReplacer("@dir@", escapeQuotes(d.dir), "@programs@", escapeQuotes(filepath.Dir(self))).Replace(asScript)
+	as := strings.NewReplacer("'@dir@'", text.ShellLine(d.dir), "'@programs@'", text.ShellLine(filepath.Dir(self))).Replace(asScript)
 	if err := os.WriteFile(d.path("as"), []byte(as), 0o700); err != nil {
 		return err
 	}

@@ -134,7 +134,7 @@ func WarnOfSpared(c *cli.Connection, spared []Leaver) {
 			c.Term.Warn(`  pim-ssh block %s --why "…"`, key.Fingerprint())
 		}
 		for _, s := range l.Subjects {
-			c.Term.Warn(`  pim-ssh block %s@%s --subject %s --why "…"`, l.User, s.Issuer, cli.ShellWord(s.Subject))
+			c.Term.Warn(`  pim-ssh block %s@%s --subject %s --why "…"`, l.User, s.Issuer, text.ShellWord(s.Subject))
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -63,7 +64,7 @@ func (b Blocks) Commands() (commands []string) {
 func blockCommand(args ...string) string {
 	command := "pim-ssh block"
 	for _, arg := range args {
-		command += " " + cli.ShellWord(arg)
+		command += " " + text.ShellWord(arg)
 	}
 	return command
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"mvdan.cc/sh/v3/shell"
+
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -19,7 +21,7 @@ func Command(getenv func(string) string, system, address string) []string {
 	wsl := getenv("WSL_DISTRO_NAME") != "" && getenv("SSH_CONNECTION") == ""
 	switch chosen := strings.TrimSpace(getenv("BROWSER")); {
 	case chosen != "":
-		return withAddress(chosenBrowser(chosen, system), address)
+		return withAddress(chosenBrowser(chosen, system, getenv), address)
 	case wsl && isProgram("rundll32.exe"):
 		return []string{"rundll32.exe", "url.dll,FileProtocolHandler", address}
 	case wsl && isProgram("wslview"):
@@ -36,57 +38,25 @@ func Command(getenv func(string) string, system, address string) []string {
 	return nil
 }
 
-// chosenBrowser returns the first command in $BROWSER whose program exists. Each is a path, or a command line.
-func chosenBrowser(list, system string) []string {
+// chosenBrowser returns the first command in $BROWSER whose program exists. Each is a path, or a command line. The whole
+// value is tried last, because the separator may be inside quotes.
+func chosenBrowser(list, system string, getenv func(string) string) []string {
 	separator := ":"
 	if system == "windows" {
 		separator = ";"
 	}
-	for rest := list; rest != ""; {
-		command, next, _ := strings.Cut(rest, separator)
-		for _, words := range [][]string{{command}, shellWords(rest, separator[0], system != "windows"), strings.Fields(command)} {
-			if len(words) > 0 && isProgram(words[0]) {
-				return words
-			}
+	for _, command := range append(strings.Split(list, separator), list) {
+		if isProgram(command) {
+			return []string{command}
 		}
-		rest = next
+		if system == "windows" {
+			command = strings.ReplaceAll(command, `\`, `\\`) // there, a backslash escapes nothing
+		}
+		if words, _ := shell.Fields(command, getenv); len(words) > 0 && isProgram(words[0]) {
+			return words
+		}
 	}
 	return []string{list}
-}
-
-// shellWords splits a line as a shell does, up to the first separator outside quotes. It expands nothing, and returns nil
-// if a quote is not closed.
-func shellWords(line string, separator byte, backslashEscapes bool) (words []string) {
-	var quote byte
-	inWord := false
-	for i := 0; i < len(line) && (quote != 0 || line[i] != separator); i++ {
-		c := line[i]
-		if quote == 0 && (c == ' ' || c == '\t') {
-			inWord = false
-			continue
-		}
-		if !inWord {
-			words = append(words, "")
-			inWord = true
-		}
-
-		switch escapes := backslashEscapes && c == '\\' && i+1 < len(line); {
-		case quote == 0 && (c == '"' || c == '\''):
-			quote = c
-		case quote != 0 && c == quote:
-			quote = 0
-		case escapes && (quote == 0 || (quote == '"' && strings.IndexByte("\"\\$`", line[i+1]) >= 0)):
-			i++
-			fallthrough
-		default:
-			words[len(words)-1] += line[i : i+1]
-		}
-	}
-
-	if quote != 0 {
-		return nil
-	}
-	return words
 }
 
 func isProgram(name string) bool {

@@ -3,7 +3,6 @@ package browser
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -19,7 +18,7 @@ func TestBrowserCommandIsChosenByOSAndEnvironment(t *testing.T) {
 		{"darwin", "fox", "BROWSER=fox", "fox|URL"},
 		{"linux", "fox", "BROWSER=not-installed:fox --new %s -x:other", "fox|--new|URL|-x"},
 		{"linux", "o'neil fox", "BROWSER=o'neil fox", "o'neil fox|URL"},
-		{"linux", "o'neil", "BROWSER=o'neil -x", "o'neil|-x|URL"},
+		{"linux", "o'neil", `BROWSER="o'neil" -x`, "o'neil|-x|URL"},
 		{"linux", "red fox", `BROWSER="red fox" --profile='My Work' "%s" ''`, "red fox|--profile=My Work|URL|"},
 		{"linux", "red fox", `BROWSER=red\ fox "C:\Users\zoe" "a\"b" 'c\'`, `red fox|C:\Users\zoe|a"b|c\|URL`},
 		{"windows", `C:\red fox`, `BROWSER=none;"C:\red fox" \\dir`, `C:\red fox|\\dir|URL`},
@@ -49,15 +48,4 @@ func TestBrowserCommandIsChosenByOSAndEnvironment(t *testing.T) {
 			t.Errorf("%+v: got %q", test, got)
 		}
 	}
-}
-
-func FuzzShellWords(f *testing.F) {
-	f.Add(`a "b\" c":'d\`)
-	f.Fuzz(func(t *testing.T, word string) {
-		shellWords(word, ':', true)
-		line := "'" + strings.ReplaceAll(word, "'", `'\''`) + "' -x:other"
-		if got := shellWords(line, ':', true); !slices.Equal(got, []string{word, "-x"}) {
-			t.Errorf("%s gives %q", line, got)
-		}
-	})
 }

@@ -64,7 +64,7 @@ func hasOneWordReason(cmd *cobra.Command) bool {
 func withQuotedReason(cmd *cobra.Command, args, stray []string) string {
 	words := []string{cmd.CommandPath()}
 	for _, arg := range args {
-		words = append(words, ShellWord(arg))
+		words = append(words, text.ShellWord(arg))
 	}
 
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
@@ -80,24 +80,13 @@ func withQuotedReason(cmd *cobra.Command, args, stray []string) string {
 			case flag.NoOptDefVal != "":
 				words = append(words, "--"+flag.Name)
 			case value != "":
-				words = append(words, "--"+flag.Name, ShellWord(value))
+				words = append(words, "--"+flag.Name, text.ShellWord(value))
 			}
 		}
 	})
 
 	reason := cmd.Flag("why").Value.String() + " " + strings.Join(stray, " ")
-	return strings.Join(words, " ") + " --why " + ShellWord(reason)
-}
-
-// ShellWord quotes a word for a shell if it needs that, with double quotes if they are enough.
-func ShellWord(word string) string {
-	switch {
-	case strings.ContainsAny(word, "\"$`\\!"):
-		return "'" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
-	case strings.ContainsAny(word, " \t\n'*?[]{}()<>|&;#~"):
-		return `"` + word + `"`
-	}
-	return word
+	return strings.Join(words, " ") + " --why " + text.ShellWord(reason)
 }
 
 // CommandWords returns a command's path without the leading "pim-ssh", such as "policy sign".

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -59,5 +60,5 @@ func (ch change) checkMFA(doc *policy.Document, factor policy.FactorKind) error 
 // code, it only lets its holder read the policy.
 func loginCommand(ctx context.Context, c *cli.Connection) (string, error) {
 	address, err := cli.Read(ctx, c, (*api.Client).ReadyAddress)
-	return "pim-ssh login " + cli.ShellWord(c.Chain().Ref().Hash.String()+"@"+address), err
+	return "pim-ssh login " + text.ShellWord(c.Chain().Ref().Hash.String()+"@"+address), err
 }

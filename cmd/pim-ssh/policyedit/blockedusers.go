@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -60,7 +61,7 @@ func checkSignedAfterBlocks(ctx context.Context, c *cli.Connection, path string,
 	}
 	for _, b := range warnOfUnblocking(ctx, c, c.Policy(), next) {
 		if info.ModTime().Before(b.At.Std()) {
-			return broker.Refusef(broker.Conflict, fmt.Sprintf("to apply it anyway: touch %s; pim-ssh policy propose %[1]s", cli.ShellWord(path)),
+			return broker.Refusef(broker.Conflict, fmt.Sprintf("to apply it anyway: touch %s; pim-ssh policy propose %[1]s", text.ShellWord(path)),
 				"%s was signed before %s was blocked, so it was not applied", path, b.Of)
 		}
 	}

@@ -62,7 +62,7 @@ func ReadSource(path string) (Source, error) {
 
 // exportHint returns the hint for a policy.yaml that cannot be read.
 func exportHint(path string) string {
-	return "pim-ssh policy edit, which needs no file; to export one without comments: pim-ssh policy show --out " + cli.ShellWord(path)
+	return "pim-ssh policy edit, which needs no file; to export one without comments: pim-ssh policy show --out " + text.ShellWord(path)
 }
 
 func parseSource(path string, text []byte) (Source, error) {

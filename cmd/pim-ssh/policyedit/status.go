@@ -83,7 +83,7 @@ func (p Published) compare(env *cli.Env, s Source) (state string, matches uint64
 			"it is revision %d, which is waiting for signatures", p.Waiting.Revision)
 	}
 
-	path := cli.ShellWord(s.Path)
+	path := text.ShellWord(s.Path)
 	replace := "pim-ssh policy show --replace --out " + path
 	if older := s.olderRevision(p.Chain); older > 0 {
 		return "outdated", older, refuse("get the newer file, for example with git pull; or else update this one, "+

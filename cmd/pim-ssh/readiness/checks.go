@@ -129,7 +129,7 @@ func checkRecovery(ctx context.Context, c *cli.Connection) Result {
 	}
 	if path != "" {
 		return missing("the recovery key is still on this computer, so it would be lost or stolen with it").
-			run("mv " + cli.ShellWord(path) + "* USBSTICK")
+			run("mv " + text.ShellWord(path) + "* USBSTICK")
 	}
 	return present("the policy has %s; only a drill shows that you still have them", text.Count(len(b.Custodians), "break-glass key"))
 }

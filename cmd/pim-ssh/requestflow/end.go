@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -311,9 +312,9 @@ func resolveID(ctx context.Context, c *cli.Connection, id string) (broker.Stem, 
 		return u.Stem, nil
 	}
 	if err != nil && isUser {
-		c.Term.Warn("to end all of a user's access at once, run: pim-ssh block %s --why \"…\"", cli.ShellWord(id))
+		c.Term.Warn("to end all of a user's access at once, run: pim-ssh block %s --why \"…\"", text.ShellWord(id))
 		if client.CheckID(id) != nil {
-			return "", cli.Usage("pim-ssh access list --user "+cli.ShellWord(id), "revoke takes the ID of a grant, and %s is a user", id)
+			return "", cli.Usage("pim-ssh access list --user "+text.ShellWord(id), "revoke takes the ID of a grant, and %s is a user", id)
 		}
 	}
 	if broker.KindOf(err) == broker.Missing {
@@ -321,7 +322,7 @@ func resolveID(ctx context.Context, c *cli.Connection, id string) (broker.Stem, 
 		// IDs contain a dash, so an argument without one is probably a misspelt user name. Suggest "access list --user
 		// NAME", which will tell the user about similar names that do exist.
 		if !strings.Contains(id, "-") {
-			hint += " --user " + cli.ShellWord(id)
+			hint += " --user " + text.ShellWord(id)
 		}
 		return "", cli.Missing(hint, "no such grant: %s", id)
 	}

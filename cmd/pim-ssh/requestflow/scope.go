@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -113,15 +114,7 @@ func (s RoleScope) Expand(name statement.RoleName, role policy.Role, found clien
 }
 
 func requestForAll(role statement.RoleName) string {
-	return "pim-ssh request " + QuoteSubject(string(role)+"@"+allHosts)
-}
-
-// QuoteSubject returns ROLE[@SCOPE] as it must be typed in a shell.
-func QuoteSubject(subject string) string {
-	if strings.HasSuffix(subject, allHosts) {
-		return "'" + subject + "'"
-	}
-	return subject
+	return "pim-ssh request " + text.ShellLine(string(role)+"@"+allHosts)
 }
 
 func (s RoleScope) byName(role statement.RoleName, hosts map[statement.HostName]client.Host,

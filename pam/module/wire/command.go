@@ -1,12 +1,12 @@
 package wire
 
 import (
+	"fmt"
 	"strings"
 	"unicode"
-)
 
-// plain are the characters that need no quotes in a shell.
-const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.+-/@%:=,"
+	"pim-ssh/broker/lib/text"
+)
 
 // CommandLine quotes a command for a shell, in one line. Two different commands never give the same line. Control
 // characters are escaped as in $'…'.
@@ -19,11 +19,8 @@ func CommandLine(words []string) string {
 }
 
 func quote(word string) string {
-	switch {
-	case word != "" && strings.Trim(word, plain) == "":
-		return word
-	case !strings.ContainsFunc(word, unicode.IsControl):
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	if !strings.ContainsFunc(word, unicode.IsControl) {
+		return text.ShellLine(word)
 	}
 
 	var b strings.Builder
@@ -37,16 +34,10 @@ func quote(word string) string {
 		case r == '\t':
 			b.WriteString(`\t`)
 		case unicode.IsControl(r):
-			b.WriteString(`\u` + hex4(r))
+			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteRune(r)
 		}
 	}
 	return b.String() + "'"
-}
-
-// hex4 returns the four hex digits of a control character.
-func hex4(r rune) string {
-	const digits = "0123456789abcdef"
-	return string([]byte{digits[r>>12&15], digits[r>>8&15], digits[r>>4&15], digits[r&15]})
 }

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/recording"
 )
 
@@ -46,7 +47,7 @@ func (i Info) Words() []string {
 
 // Begin returns the content of the recording's first event.
 func (i Info) Begin() recording.Begin {
-	b := recording.Begin{Command: Quote(i.Words())}
+	b := recording.Begin{Command: text.ShellLine(i.Words()...)}
 	if !strings.HasPrefix(i.TTY, "/") {
 		return b
 	}
@@ -59,17 +60,3 @@ func (i Info) Begin() recording.Begin {
 	}
 	return b
 }
-
-// Quote returns a command line that a shell would split into these words.
-func Quote(words []string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		quoted[i] = word
-		if !plain.MatchString(word) {
-			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(quoted, " ")
-}
-
-var plain = regexp.MustCompile(`^[\w@%+=:,./-]+$`)

@@ -3,6 +3,7 @@ package recorder
 import (
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/pam/recording/iolog"
 )
@@ -13,7 +14,7 @@ import (
 // sudo's I/O log. If there is no such log, it uses args, the command as it was typed.
 func beginOf(args []string, log sudoLog) recording.Begin {
 	if log.info.Command == "" {
-		return recording.Begin{Command: iolog.Quote(args)}
+		return recording.Begin{Command: text.ShellLine(args...)}
 	}
 	begin := log.info.Begin()
 	if t, found := transferIn(log.info.Words()); found {

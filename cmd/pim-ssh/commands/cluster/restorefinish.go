@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/blocklist"
@@ -82,6 +83,6 @@ func printLost(env *cli.Env, blocks blocklist.Blocks, removals []statement.Remov
 		env.Term.Warn("the backup lacks this block: %s", command)
 	}
 	for _, r := range removals {
-		env.Term.Warn("the backup lacks this removal: pim-ssh host remove %s --why %s", r.Name, cli.ShellWord(r.Why))
+		env.Term.Warn("the backup lacks this removal: pim-ssh host remove %s --why %s", r.Name, text.ShellWord(r.Why))
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/protocol/idtoken"
@@ -129,7 +130,7 @@ func (r *report) checkListedSubject(t trial) {
 		}
 
 		fix := fmt.Sprintf("have the identity provider's administrator confirm every listed subject; to correct this one: "+
-			"pim-ssh user add %s --subject %s", user, cli.ShellWord(string(r.Issuer)+"="+r.Subject))
+			"pim-ssh user add %s --subject %s", user, text.ShellWord(string(r.Issuer)+"="+r.Subject))
 		r.warning("subject", fix, "the policy lists the subject %q for %s, but the token has %q: if this account is "+
 			"theirs, they have two identities and may be able to approve their own requests",
 			cmp.Or(listed, policyfile.NoSubject), user, sso.Excerpt(r.Subject))

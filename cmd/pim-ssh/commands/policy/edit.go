@@ -63,7 +63,7 @@ func set(ctx context.Context, env *cli.Env, flags cli.EditFlags, settings []stri
 		problem := fmt.Sprintf("the policy has no %s.%s: did you mean %s?", section, name, near)
 		mayCreate := field == "" || field == "keys" || len(settings) > 1
 		if !mayCreate {
-			return cli.Invalid("pim-ssh policy edit "+cli.ShellWord(strings.Replace(setting, "."+name, "."+near, 1)), "%s", problem)
+			return cli.Invalid("pim-ssh policy edit "+text.ShellWord(strings.Replace(setting, "."+name, "."+near, 1)), "%s", problem)
 		}
 		env.Term.Warn("warning: %s", problem)
 	}

@@ -200,7 +200,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who explai
 	blocked := e.addBlock(ctx, c, q)
 
 	role := q.Role()
-	asked := requestflow.QuoteSubject(what)
+	asked := text.ShellLine(what)
 	if !strings.Contains(what, "@") && role.Admin == "" {
 		asked += "@HOST"
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/grants"
 	"pim-ssh/cmd/pim-ssh/openssh"
@@ -76,7 +77,7 @@ func runPipeline(ctx context.Context, env *cli.Env, subject string, command []st
 		return err
 	}
 	if request.Reason == "" {
-		return cli.Usage(fmt.Sprintf("pim-ssh access pipeline %s --why \"…\"", requestflow.QuoteSubject(subject)),
+		return cli.Usage(fmt.Sprintf("pim-ssh access pipeline %s --why \"…\"", text.ShellLine(subject)),
 			"a reason is required; it is kept in the audit log")
 	}
 	if len(command) > 0 { // catch a missing command before bothering an approver

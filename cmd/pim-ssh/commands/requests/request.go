@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestflow"
 )
@@ -70,7 +71,7 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 		return err
 	}
 	if flags.Reason == "" && !env.MayAsk() {
-		return cli.Usage(fmt.Sprintf("pim-ssh request %s --why \"…\"", requestflow.QuoteSubject(subject)),
+		return cli.Usage(fmt.Sprintf("pim-ssh request %s --why \"…\"", text.ShellLine(subject)),
 			"a reason is required; approvers read it before they decide")
 	}
 	c, err := env.Connect(ctx)

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/rules/summary"
@@ -45,7 +46,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if user := cli.TypedUser(args[0]); user.FromDirectory() {
-				env.Term.Warn(`to lock them out now: pim-ssh block %s --why "…"`, cli.ShellWord(string(user)))
+				env.Term.Warn(`to lock them out now: pim-ssh block %s --why "…"`, text.ShellWord(string(user)))
 			}
 			return c.run(cmd.Context(), env, args[0])
 		},

@@ -80,7 +80,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 			if len(d.Keys) > 1 && len(d.Subjects) == 0 { // a lost computer may also have an SSO session
 				c.Term.Info(`if one computer is lost, block only its key: pim-ssh block SHA256:… --why "lost computer"`)
 			}
-			c.Term.Info("for grants and blocks, run:\n  pim-ssh access list --user %s\n  pim-ssh block --list", cli.ShellWord(string(user)))
+			c.Term.Info("for grants and blocks, run:\n  pim-ssh access list --user %s\n  pim-ssh block --list", text.ShellWord(string(user)))
 			return nil
 		},
 	}
