@@ -3,12 +3,17 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+	"syscall"
 	"time"
+
+	"github.com/gofrs/flock"
 
 	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/lib/backoff"
@@ -43,15 +48,26 @@ func FollowLinks(path string) string {
 	return cmp.Or(target, path)
 }
 
+// These are Windows' FILE_FLAG_DELETE_ON_CLOSE, and the error for opening a file that is already open with that flag.
+const (
+	deleteOnClose       = 0x04000000
+	errSharingViolation = syscall.Errno(32)
+)
+
 // LockFile waits until no other command is editing a file, and makes others wait until the result is closed. Where
 // locking is not possible, as on some network file systems, it locks nothing.
+//
+// An edit replaces the file, so the lock is on its directory, or on Windows on a file next to it. Earlier releases take
+// the same locks.
 func (e *Env) LockFile(ctx context.Context, path string) (io.Closer, error) {
+	lock := flock.New(filepath.Dir(FollowLinks(path)), flock.SetFlag(os.O_RDONLY))
+	if runtime.GOOS == "windows" {
+		lock = flock.New(FollowLinks(path)+".lock", flock.SetFlag(os.O_RDWR|os.O_CREATE|deleteOnClose))
+	}
 	for attempt := 0; ; attempt++ {
-		lock, isBusy := tryLock(FollowLinks(path))
-		if !isBusy {
+		if isLocked, err := lock.TryLock(); isLocked || (err != nil && !errors.Is(err, errSharingViolation)) {
 			return lock, nil
 		}
-		_ = lock.Close() // nothing was written, so a close error does not matter
 		if attempt == 0 {
 			e.Term.Warn("waiting for another pim-ssh command to finish editing %s", path)
 		}

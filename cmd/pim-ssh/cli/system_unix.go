@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -24,16 +23,6 @@ func restoreOwner(path string, before fs.FileInfo) {
 		_ = os.Lchown(path, -1, int(owner.Gid))
 		_ = os.Lchown(path, int(owner.Uid), -1)
 	}
-}
-
-// tryLock locks the file's directory without blocking. Locking the file itself would not work, because an edit replaces
-// it.
-func tryLock(path string) (lock *os.File, isBusy bool) {
-	lock, err := os.Open(filepath.Dir(path))
-	if err == nil {
-		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	}
-	return lock, errors.Is(err, syscall.EWOULDBLOCK)
 }
 
 // ownerOf returns the UID of a file's owner, or 0 if there is no such file.
