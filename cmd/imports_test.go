@@ -82,8 +82,9 @@ var prohibitions = []prohibition{{
 	who: []string{"broker/...", "certs/...", "cluster/...", "pam/..."}, what: []string{"cmd/..."},
 	why: "libraries must not depend on the programs in cmd/; move the shared code out of cmd/",
 }, {
-	who: []string{"..."}, except: []string{"cluster/..."}, what: []string{"github.com/hashicorp/...", "go.etcd.io/bbolt"},
-	why: "only cluster/ may use Raft and bbolt, so that other code does not depend on replication or storage",
+	who: []string{"..."}, except: []string{"cluster/..."},
+	what: []string{"github.com/hashicorp/raft/...", "github.com/hashicorp/raft-boltdb/...", "go.etcd.io/bbolt"},
+	why:  "only cluster/ may use Raft and bbolt, so that other code does not depend on replication or storage",
 }, {
 	who: []string{"broker/..."}, what: []string{"cluster/..."},
 	why: "broker/ must not depend on cluster/; connect the two in cmd/pim-brokerd (see wire.go)",

@@ -50,6 +50,7 @@ var dependencies = map[string]string{
 	"github.com/hashicorp/raft-boltdb/v2":    "Raft's log store; held at the version that matches raft",
 	"mvdan.cc/sh/v3":                         "splits $BROWSER exactly as a shell does, only in the CLI",
 	"github.com/gofrs/flock":                 "tries a file lock without waiting, which lockedfile cannot; only in the CLI",
+	"github.com/hashicorp/golang-lru/v2":     "caches, and rate limiters' tables, that forget the least recently used entry when full",
 	"github.com/hiddeco/sshsig":              "the SSHSIG signature format; our tests compare it with ssh-keygen -Y",
 	"github.com/jedib0t/go-pretty/v6":        "tables and colours on a terminal, only in the CLI",
 	"github.com/schollz/progressbar/v3":      "progress bars, only in the CLI; it draws without a goroutine, so messages can clear the bar",

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
@@ -21,6 +22,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/protocol/watch"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/server/history"
@@ -149,7 +151,7 @@ type Server struct {
 	hostStates  hostStates
 	waker       hostWaker
 	keyPipes    keyPipes
-	events      eventCache
+	events      *lru.Cache[uint64, event.Event]
 	encoded     encodedPolicies
 	knownKeys   ratelimit.Limiter // limits the messages signed by each key of a known user or host
 	// Users' messages that end access have a separate rate limit, so that other messages cannot use it up.
@@ -186,18 +188,18 @@ func New(config Config) *Server {
 		identity: config.Seeds, hooks: hook.NewCaller(config.Random), auditLog: config.AuditLog, now: config.Now,
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), submissionSlots: newAddressSlots(maxSubmissions),
 		large: newAddressSlots(maxLarge), reporting: newAddressSlots(maxReporting), hostsPerPage: hostsPerPage,
-		knownKeys: ratelimit.Limiter{KeepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
+		slotWait: headerTimeout, frameTimeout: frameTimeout,
 		streamTurns: make(streamTurns, streamsAtOnce), stateTurns: make(streamTurns, streamsAtOnce/2),
 		batches:  newBatchGate(),
 		sending:  newAddressSlots(maxLargeAnswers),
-		endKeys:  ratelimit.Limiter{KeepAll: true},
-		refusals: ratelimit.Limiter{KeepAll: true, Burst: refusalBurst, Refill: refusalRefill}, poolNetworks: ratelimit.ForNetworks(),
-		errorLines: ratelimit.Limiter{KeepAll: true, Burst: errorBurst, Refill: errorRefill},
+		refusals: ratelimit.Limiter{Burst: refusalBurst, Refill: refusalRefill}, poolNetworks: ratelimit.ForNetworks(),
+		errorLines: ratelimit.Limiter{Burst: errorBurst, Refill: errorRefill},
 		providers:  providers{wake: make(chan struct{}, 1)},
-		keyPipes:   keyPipes{slots: newAddressSlots(maxKeyPipes), byHost: ratelimit.Limiter{KeepAll: true}},
+		keyPipes:   keyPipes{slots: newAddressSlots(maxKeyPipes)},
 		formerKeys: config.FormerSeeds, mailboxes: config.Mailboxes,
 		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
+	s.events, _ = lru.New[uint64, event.Event](cachedEvents) // fails only if the size is not positive
 
 	s.published = config.Published
 	s.publishWait = 2 * time.Second

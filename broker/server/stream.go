@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
-	"sync"
 	"time"
 
 	"pim-ssh/broker"
@@ -54,23 +53,12 @@ func (w *streamCounts) add(name string, signedIn bool) (release func(), err erro
 		"too many watch streams")
 }
 
-// eventCache caches the newest decoded events, because all streams read the same ones at about the same time. Nobody
-// may change a decoded event.
-type eventCache struct {
-	mu    sync.Mutex // guards slots
-	slots [1024]struct {
-		index uint64
-		event event.Event
-	}
-}
+// cachedEvents is how many decoded events are cached, because all streams read the same ones at about the same time.
+const cachedEvents = 1024
 
-func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
-	slot := &r.slots[index%uint64(len(r.slots))]
-	r.mu.Lock()
-	known := slot.event
-	at := slot.index
-	r.mu.Unlock()
-	if known != nil && at == index {
+// decodeEvent returns the event at an index. Streams share the result, so nobody may change it.
+func (s *Server) decodeEvent(index uint64, leaf []byte) (event.Event, error) {
+	if known, isKnown := s.events.Get(index); isKnown {
 		return known, nil
 	}
 
@@ -83,11 +71,7 @@ func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
 	if err != nil {
 		return nil, err
 	}
-
-	r.mu.Lock()
-	slot.index = index
-	slot.event = event
-	r.mu.Unlock()
+	s.events.Add(index, event)
 	return event, nil
 }
 
@@ -99,7 +83,7 @@ func (s *Server) readEvents(index uint64) ([]event.Event, <-chan struct{}, error
 	}
 	events := make([]event.Event, len(leaves))
 	for i, leaf := range leaves {
-		if events[i], err = s.events.decode(index+uint64(i), leaf); err != nil {
+		if events[i], err = s.decodeEvent(index+uint64(i), leaf); err != nil {
 			return nil, nil, err
 		}
 	}

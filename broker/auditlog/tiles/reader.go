@@ -1,7 +1,9 @@
 package tiles
 
 import (
-	"sync"
+	"math"
+
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
@@ -14,25 +16,25 @@ type Reader struct {
 	Head      statement.LogHead
 	CacheSize int // in bytes; the last bundle is cached even if it is larger
 
-	bundles map[uint64][][]byte // the cached leaves, by the index of their bundle's first leaf
-	order   []cachedBundle      // oldest first
+	bundles *lru.Cache[uint64, cachedBundle] // by the index of their first leaf
 	size    int
 	tiles   logtree.Source
 }
 
 type cachedBundle struct {
-	first uint64
-	size  int
+	leaves [][]byte
+	size   int
 }
 
 // Leaf returns the leaf at an index below the head's size.
 func (r *Reader) Leaf(index uint64) ([]byte, error) {
 	if r.tiles == nil {
 		r.tiles = Cached(r.Source, logtree.Width)
-		r.bundles = map[uint64][][]byte{}
+		r.bundles, _ = lru.New[uint64, cachedBundle](math.MaxInt) // CacheSize is the limit
 	}
 	first := First(index)
-	if r.bundles[first] == nil {
+	bundle, isKnown := r.bundles.Get(first)
+	if !isKnown {
 		width := min(r.Head.Size-first, logtree.Width)
 		name := BundlePath(first/logtree.Width, width)
 		data, err := r.Source(name)
@@ -44,37 +46,28 @@ func (r *Reader) Leaf(index uint64) ([]byte, error) {
 		}
 
 		r.size += len(data)
-		for ; r.size > r.CacheSize && len(r.order) > 0; r.order = r.order[1:] {
-			r.size -= r.order[0].size
-			delete(r.bundles, r.order[0].first)
+		for r.size > r.CacheSize && r.bundles.Len() > 0 {
+			_, oldest, _ := r.bundles.RemoveOldest()
+			r.size -= oldest.size
 		}
-		r.order = append(r.order, cachedBundle{first, len(data)})
-		r.bundles[first], _ = readLeaves(data, width) // cannot fail: CheckFile has parsed the same data
+		bundle.leaves, _ = readLeaves(data, width) // cannot fail: CheckFile has parsed the same data
+		bundle.size = len(data)
+		r.bundles.Add(first, bundle)
 	}
-	return r.bundles[first][index-first], nil
+	return bundle.leaves[index-first], nil
 }
 
 // Cached wraps a source with a cache of hash tiles, because every proof needs the tiles near the root. The limit is the
-// approximate number of cached tiles. The result is safe for concurrent use if the source is.
+// number of cached tiles, and must be positive. The result is safe for concurrent use if the source is.
 func Cached(source logtree.Source, limit int) logtree.Source {
-	var mu sync.Mutex
-	known := map[string][]byte{}
+	known, _ := lru.New[string, []byte](limit)
 	return func(path string) ([]byte, error) {
-		mu.Lock()
-		data, isKnown := known[path]
-		mu.Unlock()
-		if isKnown {
+		if data, isKnown := known.Get(path); isKnown {
 			return data, nil
 		}
-
 		data, err := source(path)
 		if isBundle, _ := CheckPath(path); err == nil && !isBundle {
-			mu.Lock()
-			defer mu.Unlock()
-			if len(known) > limit {
-				clear(known)
-			}
-			known[path] = data
+			known.Add(path, data)
 		}
 		return data, err
 	}

@@ -9,9 +9,9 @@ package ratelimit
 
 import (
 	"cmp"
-	"maps"
 	"sync"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
@@ -24,10 +24,12 @@ import (
 const (
 	defaultBurst = 600  // messages in one burst
 	rateRefill   = 10   // messages per second
-	maxSenders   = 8192 // how many senders a Limiter tracks; beyond this, it forgets them all (see KeepAll)
 	rateBytes    = 4096 // every rateBytes bytes of payload count as one extra message
-	rateSweep    = 3600 // seconds between sweeps that forget idle senders, whose token buckets have refilled
 )
+
+// maxSenders is how many senders a Limiter tracks, which is more than the keys of a large company's users and hosts.
+// Beyond that, it forgets the sender that has been quiet for longest.
+const maxSenders = 32768
 
 // Weight returns how many rate limit tokens a message costs. Large messages cost more, so that hosts cannot fill the
 // brokers' disks with reports.
@@ -46,15 +48,19 @@ func ForKey(key statement.Key) Sender { return Sender("the key " + key.Fingerpri
 
 // Limiter limits how fast each sender may send statements.
 type Limiter struct {
-	// KeepAll lets the limiter track more than maxSenders senders. Set it only if all senders are known users and
-	// hosts, so that their number cannot grow without limit.
-	KeepAll bool
-	Burst   int        // 0 means defaultBurst
-	Refill  rate.Limit // 0 means rateRefill
+	Burst  int        // 0 means defaultBurst
+	Refill rate.Limit // 0 means rateRefill
 
-	mu      sync.Mutex // guards the map, its buckets and sweptAt
-	buckets map[Sender]*bucket
-	sweptAt statement.Time
+	mu    sync.Mutex // guards table and its buckets
+	table *lru.Cache[Sender, *bucket]
+}
+
+// buckets returns the table, and creates it at first use. The caller holds mu.
+func (p *Limiter) buckets() *lru.Cache[Sender, *bucket] {
+	if p.table == nil {
+		p.table, _ = lru.New[Sender, *bucket](maxSenders) // fails only if the size is not positive
+	}
+	return p.table
 }
 
 // ForNetworks returns a limiter whose senders are IPv6 /64 networks.
@@ -69,24 +75,14 @@ type bucket struct {
 	at     statement.Time
 }
 
-func (b *bucket) left(now statement.Time) float64 { return b.tokens.TokensAt(max(b.at, now).Std()) }
-
 // Take removes the given number of tokens from the sender's bucket, or returns an error if it has too few.
 func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.buckets == nil || (!p.KeepAll && len(p.buckets) >= maxSenders) {
-		p.buckets = map[Sender]*bucket{}
-	}
-	if now.Sub(p.sweptAt) > rateSweep {
-		p.sweptAt = now
-		maps.DeleteFunc(p.buckets, func(_ Sender, b *bucket) bool { return b.left(now) >= float64(b.tokens.Burst()) })
-	}
-
-	b := p.buckets[key]
-	if b == nil {
+	b, isKnown := p.buckets().Get(key)
+	if !isKnown {
 		b = &bucket{tokens: rate.NewLimiter(cmp.Or(p.Refill, rateRefill), cmp.Or(p.Burst, defaultBurst))}
-		p.buckets[key] = b
+		p.buckets().Add(key, b)
 	}
 	b.at = max(b.at, now)
 	if !b.tokens.AllowN(b.at.Std(), weight) {
@@ -100,7 +96,7 @@ func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 func (p *Limiter) Refund(key Sender, weight int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if b := p.buckets[key]; b != nil {
+	if b, isKnown := p.buckets().Peek(key); isKnown {
 		b.tokens.AllowN(b.at.Std(), -weight)
 	}
 }
@@ -109,8 +105,8 @@ func (p *Limiter) Refund(key Sender, weight int) {
 func (p *Limiter) MostUsed(now statement.Time) (used float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, b := range p.buckets {
-		used = max(used, 1-b.left(now)/float64(b.tokens.Burst()))
+	for _, b := range p.buckets().Values() {
+		used = max(used, 1-b.tokens.TokensAt(max(b.at, now).Std())/float64(b.tokens.Burst()))
 	}
 	return used
 }

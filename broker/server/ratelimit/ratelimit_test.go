@@ -34,12 +34,6 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 	if p.Take(ForKey(mallory), now+1, 1) == nil || p.Take(ForKey(mallory), now-5, 1) == nil {
 		t.Error("more than the second's share")
 	}
-	for i := range 3 * maxSenders {
-		p.Take(Sender(fmt.Sprint(i)), now, 1)
-	}
-	if len(p.buckets) > maxSenders {
-		t.Errorf("%d keys are remembered", len(p.buckets))
-	}
 }
 
 func TestClockJumpingBackAndForthDoesNotRefillRateLimit(t *testing.T) {
@@ -88,20 +82,18 @@ func TestThreat_OneHostCannotFillTheBrokersDisks(t *testing.T) {
 	}
 }
 
-func TestIdleKeysAreEvictedFromRateLimiter(t *testing.T) {
-	p := Limiter{KeepAll: true}
+func TestFullLimiterForgetsOnlyTheQuietestSender(t *testing.T) {
+	var p Limiter
 	now := brokertest.Now()
-	for _, step := range []struct {
-		key   Sender
-		after statement.Seconds
-	}{{"a removed host's", 0}, {"a busy one", rateSweep}, {"another", rateSweep + 1}} {
-		if err := p.Take(step.key, now.Add(step.after), defaultBurst); err != nil {
-			t.Fatal(err)
+	must(t, p.Take("a quiet key", now, defaultBurst))
+	must(t, p.Take("a busy key", now, defaultBurst))
+	for i := range 2 * maxSenders {
+		must(t, p.Take(Sender(fmt.Sprint(i)), now, 1))
+		if i%1000 == 0 && p.Take("a busy key", now, 1) == nil {
+			t.Fatalf("after %d other senders, the busy key has a new allowance", i)
 		}
 	}
-	if len(p.buckets) != 2 || p.Take("a busy one", now.Add(rateSweep+1), defaultBurst) == nil {
-		t.Errorf("%v", p.buckets)
-	}
+	must(t, p.Take("a quiet key", now, 1)) // memory is limited, so it was forgotten
 }
 
 func must(t *testing.T, err error) {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
@@ -30,7 +31,7 @@ const (
 	sourceBurst  = 200  // requests that one address may send in a burst
 	sourceRefill = 10   // requests per second that one address may send after its burst
 	signInWeight = 10   // a login counts as this many requests, since it is checked against every passkey
-	maxSources   = 8192 // sources to track; beyond that, all counts are reset to bound memory
+	maxSources   = 8192 // sources to track; beyond that, the one that has been quiet for longest is forgotten
 
 	maxReaders         = 8 // concurrent requests from logged-in users
 	maxUnauthenticated = 2 // concurrent signature checks for unauthenticated clients
@@ -43,36 +44,33 @@ const (
 
 // rates limits the request rate of each source address and network.
 type rates struct {
-	mu      sync.Mutex // guards the map
-	buckets map[netip.Prefix]*rate.Limiter
+	mu      sync.Mutex // makes checking and counting one step
+	buckets *lru.Cache[netip.Prefix, *rate.Limiter]
 }
 
 // allow reports whether a request is within the rate limits, and counts it if so. Refused requests are not counted or
-// remembered, so one address cannot use up its network's allowance. If there are too many sources to track, all counts
-// are reset.
+// remembered, so one address cannot use up its network's allowance.
 func (r *rates) allow(remote string, now time.Time, weight int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.buckets == nil {
+		r.buckets, _ = lru.New[netip.Prefix, *rate.Limiter](maxSources) // fails only if the size is not positive
+	}
 	shares := addrlimit.Shares(addrlimit.Address(remote), sourceBurst, math.MaxInt)
 	for _, share := range shares {
-		if bucket := r.buckets[share.Prefix]; bucket != nil && bucket.TokensAt(now) < float64(weight) {
+		if bucket, isKnown := r.buckets.Get(share.Prefix); isKnown && bucket.TokensAt(now) < float64(weight) {
 			return false
 		}
 	}
 	for _, share := range shares {
-		r.bucket(share).AllowN(now, weight)
+		bucket, isKnown := r.buckets.Get(share.Prefix)
+		if !isKnown {
+			bucket = rate.NewLimiter(sourceRefill*rate.Limit(share.Limit)/sourceBurst, share.Limit)
+			r.buckets.Add(share.Prefix, bucket)
+		}
+		bucket.AllowN(now, weight)
 	}
 	return true
-}
-
-func (r *rates) bucket(share addrlimit.Share) *rate.Limiter {
-	if r.buckets[share.Prefix] == nil {
-		if r.buckets == nil || len(r.buckets) >= maxSources {
-			r.buckets = map[netip.Prefix]*rate.Limiter{}
-		}
-		r.buckets[share.Prefix] = rate.NewLimiter(sourceRefill*rate.Limit(share.Limit)/sourceBurst, share.Limit)
-	}
-	return r.buckets[share.Prefix]
 }
 
 // connections counts open connections, and closes any that exceed a limit before the TLS handshake.

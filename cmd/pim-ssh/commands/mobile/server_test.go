@@ -99,11 +99,22 @@ func TestRateLimiterLimitsAddressesAndNetworksInBoundedMemory(t *testing.T) {
 	if !r.allow("[2001:db8:0:1::1]:1", now, 1) || !r.allow("[2001:db8::2:1]:1", now.Add(time.Second), 10*sourceRefill) {
 		t.Error("another /64 is refused, or this one does not refill")
 	}
+}
+
+func TestFullRateTableForgetsOnlyTheQuietestSource(t *testing.T) {
+	const quiet, busy = "192.0.2.1:1", "192.0.2.2:1"
+	var r rates
+	now := time.Now()
+	r.allow(quiet, now, sourceBurst)
+	r.allow(busy, now, sourceBurst)
 	for i := range 2 * maxSources {
 		r.allow(fmt.Sprintf("10.0.%d.%d:1", i>>8, i&255), now, 1)
+		if i%1000 == 0 && r.allow(busy, now, 1) {
+			t.Fatalf("after %d other sources, the busy one has a new allowance", i)
+		}
 	}
-	if len(r.buckets) > maxSources {
-		t.Errorf("%d sources are remembered", len(r.buckets))
+	if !r.allow(quiet, now, 1) {
+		t.Error("the quiet source is still remembered, so memory is not limited")
 	}
 }
 
