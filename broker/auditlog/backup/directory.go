@@ -205,7 +205,7 @@ func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*W
 	s.Bytes = append(slices.Clone(s.Bytes), 0)
 	s.Checkpoint = string(head.Signed)
 
-	err := atomicfile.WriteStream(d.file(s.Last()), 0o600, func(file io.Writer) error {
+	err := atomicfile.WriteStream(d.file(s.Last()), 0o600, func(file *os.File) error {
 		err := Write(counter{file, &s.Bytes[len(s.Bytes)-1]}, BackupKind, head, keys, fill)
 		if err != nil {
 			return err

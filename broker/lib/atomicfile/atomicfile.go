@@ -8,7 +8,6 @@ package atomicfile
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -65,12 +64,12 @@ func WriteNoSync(path string, data []byte) error {
 }
 
 // WriteStream is WriteNoDirSync for content that is too large for memory. If fill fails, path stays as it was.
-func WriteStream(path string, mode fs.FileMode, fill func(io.Writer) error) error {
+func WriteStream(path string, mode fs.FileMode, fill func(*os.File) error) error {
 	return replace(path, fill, mode, nil)
 }
 
-func bytesOf(data []byte) func(io.Writer) error {
-	return func(w io.Writer) error {
+func bytesOf(data []byte) func(*os.File) error {
+	return func(w *os.File) error {
 		_, err := w.Write(data)
 		return err
 	}
@@ -80,7 +79,7 @@ type owner struct{ uid, gid int }
 
 // replace writes a temporary file in the same directory and renames it. The temporary name is unique, because the agent
 // and an operator may write the same file at once.
-func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owner) error {
+func replace(path string, fill func(*os.File) error, mode fs.FileMode, to *owner) error {
 	f, err := os.CreateTemp(filepath.Dir(path), tempPattern)
 	if err != nil {
 		return err

@@ -3,7 +3,6 @@ package atomicfile
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -29,7 +28,7 @@ func TestFailedStreamingWriteLeavesTheOldFileUnchanged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup")
 	broken := errors.New("broken")
 	for _, want := range []error{nil, broken} {
-		err := WriteStream(path, 0o600, func(w io.Writer) error {
+		err := WriteStream(path, 0o600, func(w *os.File) error {
 			fmt.Fprint(w, want)
 			return want
 		})

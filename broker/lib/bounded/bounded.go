@@ -16,6 +16,8 @@ const (
 	// maxSigned is the size limit for a signed policy file, which has every revision. Such files from release 0.4.0 can
 	// be hundreds of megabytes.
 	maxSigned = 1 << 30
+	// maxSignedStream is that limit for a pipe or device, which must be held in memory before it can be refused.
+	maxSignedStream = 64 << 20
 )
 
 // ErrTooLarge is the error for input past the limit.
@@ -23,11 +25,6 @@ var ErrTooLarge = errors.New("it exceeds the size limit for this kind of file")
 
 // Read returns all of the input, or ErrTooLarge if it has more than limit bytes.
 func Read(from io.Reader, limit int) ([]byte, error) {
-	return readRest(nil, from, limit)
-}
-
-// readRest is like Read, for input whose first bytes have already been read into head.
-func readRest(head []byte, from io.Reader, limit int) ([]byte, error) {
 	name := "input"
 	var size int64
 	if file, is := from.(*os.File); is {
@@ -38,9 +35,9 @@ func readRest(head []byte, from io.Reader, limit int) ([]byte, error) {
 	}
 
 	if size <= int64(limit) {
-		data := bytes.NewBuffer(head)
+		var data bytes.Buffer
 		data.Grow(int(size) + bytes.MinRead)
-		_, err := data.ReadFrom(io.LimitReader(from, int64(limit-len(head))+1))
+		_, err := data.ReadFrom(io.LimitReader(from, int64(limit)+1))
 		if data.Len() <= limit {
 			return data.Bytes(), err
 		}
@@ -61,26 +58,12 @@ func ReadFileUpTo(path string, limit int) ([]byte, error) {
 	return Read(file, limit)
 }
 
-// ReadSigned is like ReadFile, but allows a much larger file if it is a signed policy file or a host token. A file of
-// that size could exhaust a small machine's memory, so the higher limit applies only if the start of the file looks
-// like signed data.
+// ReadSigned is like ReadFile, with the much higher limit that a signed policy file or a host token needs.
 func ReadSigned(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+		return ReadFileUpTo(path, maxSigned)
 	}
-	defer file.Close()
-
-	head, err := io.ReadAll(io.LimitReader(file, MaxFile))
-	if err != nil || len(head) < MaxFile {
-		return head, err
-	}
-
-	ascii := bytes.ReplaceAll(head, []byte{0}, nil) // drop zero bytes, because PowerShell saves files as UTF-16
-	if bytes.Contains(ascii, []byte(`"payload"`)) {
-		return readRest(head, file, maxSigned)
-	}
-	return readRest(head, file, MaxFile)
+	return ReadFileUpTo(path, maxSignedStream)
 }
 
 // ReadKeyPair is like tls.LoadX509KeyPair, but limits the files' size. Pass tls.X509KeyPair as the parse function. This

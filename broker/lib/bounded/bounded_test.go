@@ -18,9 +18,12 @@ func TestReadStopsAtTheLimit(t *testing.T) {
 	if _, err := Read(rand.Reader, 3); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("endless input: %v", err)
 	}
+	if _, err := ReadSigned("/dev/zero"); !errors.Is(err, ErrTooLarge) {
+		t.Errorf("an endless signed file: %v", err)
+	}
 }
 
-func TestOnlyFilesWithSignedMessagesMayExceedTheUsualSizeLimit(t *testing.T) {
+func TestFileOverItsLimitIsRefusedWithoutBeingRead(t *testing.T) {
 	const signed = `{"payload":"eyJ2`
 	for name, c := range map[string]struct {
 		read func(string) ([]byte, error)
@@ -30,11 +33,7 @@ func TestOnlyFilesWithSignedMessagesMayExceedTheUsualSizeLimit(t *testing.T) {
 	}{
 		"the largest file":           {ReadFile, "a", MaxFile, nil},
 		"one byte more":              {ReadFile, signed, MaxFile + 1, ErrTooLarge},
-		"the largest policy.yaml":    {ReadSigned, "people:", MaxFile, nil},
-		"a large log":                {ReadSigned, `{"time":`, maxSigned, ErrTooLarge},
 		"a long history":             {ReadSigned, signed, 400 << 20, nil},
-		"a host token":               {ReadSigned, `{"token":` + signed, 2 * MaxFile, nil},
-		"a history in UTF-16":        {ReadSigned, "\xff\xfe" + strings.Join(strings.Split(signed, ""), "\x00"), 2 * MaxFile, nil},
 		"a history that is too long": {ReadSigned, signed, 3 << 30, ErrTooLarge},
 	} {
 		path := filepath.Join(t.TempDir(), "sparse")

@@ -136,7 +136,7 @@ func link(file, path string) error {
 		return err
 	}
 	defer from.Close()
-	return atomicfile.WriteStream(path, 0o600, func(to io.Writer) error {
+	return atomicfile.WriteStream(path, 0o600, func(to *os.File) error {
 		_, err := io.Copy(to, from)
 		return err
 	})

@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -76,29 +74,28 @@ func (e *Env) redirect(path string, run func() error) error {
 		return Invalid("leave out --out, and redirect the output with >", "%s is not a regular file", path)
 	}
 
-	file, err := os.CreateTemp(filepath.Dir(path), ".pim-ssh-*")
-	if err != nil {
-		return Invalid("choose a directory that you can write to", "cannot write %s: %v", path, errors.Unwrap(err))
-	}
-	defer os.Remove(file.Name()) // has no effect after a successful rename
-	defer file.Close()
-
 	stdout := e.Stdout
 	defer func() {
 		e.Stdout = stdout
 		e.OpenTerminal()
 	}()
-	e.Stdout = file
-	e.OpenTerminal()
-	outcome := run()
-	if outcome != nil && !errors.Is(outcome, ErrIncomplete) {
-		return outcome
-	}
 
-	if err := errors.Join(e.Results.Err(), file.Sync(), file.Close()); err != nil {
-		return fmt.Errorf("writing %s: %w", path, err)
+	var outcome error
+	err := atomicfile.WriteStream(path, 0o600, func(file *os.File) error {
+		e.Stdout = file
+		e.OpenTerminal()
+		if outcome = run(); outcome != nil && !errors.Is(outcome, ErrIncomplete) {
+			return outcome
+		}
+		return e.Results.Err()
+	})
+	switch {
+	case err == nil || (outcome != nil && !errors.Is(outcome, ErrIncomplete)):
+		return outcome
+	case e.Stdout == stdout: // the temporary file was not created
+		return Invalid("choose a directory that you can write to", "cannot write %s: %v", path, errors.Unwrap(err))
 	}
-	return cmp.Or(atomicfile.Rename(file.Name(), path), outcome)
+	return fmt.Errorf("writing %s: %w", path, err)
 }
 
 // formatFlag is the value of -o.

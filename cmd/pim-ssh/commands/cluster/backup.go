@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -280,7 +279,7 @@ func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 // file systems of USB sticks do not support hard links.
 func writeEncrypted(path string, kind backup.Kind, head backup.Head, keys []age.Recipient,
 	fill func(*backup.Writer) error) error {
-	return atomicfile.WriteStream(path, 0o600, func(file io.Writer) error {
+	return atomicfile.WriteStream(path, 0o600, func(file *os.File) error {
 		return backup.Write(file, kind, head, keys, fill)
 	})
 }
