@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"io/fs"
@@ -39,7 +38,7 @@ func runCheck(ctx context.Context, asJSON bool) error {
 
 	var err error
 	if asJSON {
-		err = json.NewEncoder(stdout).Encode(v)
+		err = printJSON(v)
 	} else {
 		err = printVerdict(stdout, v, enforce.Enforcing())
 	}

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/json/v2"
 	"errors"
 	"flag"
 	"fmt"
@@ -87,7 +87,7 @@ func runDoctor(ctx context.Context, e doctorOptions) error {
 	}
 
 	if e.json {
-		err = json.NewEncoder(stdout).Encode(r)
+		err = printJSON(r)
 	} else {
 		err = printReport(stdout, r)
 	}
@@ -178,7 +178,9 @@ func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.
 // findingsIn decodes only the findings from the JSON of a doctor.Report. Decoding the whole report could fail, because
 // its host name is invalid whenever doctor cannot read the policy.
 func findingsIn(out []byte) ([]finding.Finding, error) {
-	var report struct{ Findings []finding.Finding }
+	var report struct {
+		Findings []finding.Finding `json:"findings"`
+	}
 	if err := json.Unmarshal(out, &report); err != nil {
 		return nil, fmt.Errorf("cannot parse the output of pim-hostd doctor, %.200q: %w", out, err)
 	}

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/json/v2"
 	"syscall"
 
 	"pim-ssh/pam/doctor"
@@ -38,5 +38,5 @@ func printTrial(ctx context.Context, try func(context.Context, doctor.HostState)
 	if err != nil {
 		return err
 	}
-	return json.NewEncoder(stdout).Encode(outcome)
+	return printJSON(outcome)
 }

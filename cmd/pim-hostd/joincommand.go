@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
@@ -84,7 +83,7 @@ type joined struct {
 
 func (j joined) print(asJSON bool) error {
 	if asJSON {
-		return json.NewEncoder(stdout).Encode(j)
+		return printJSON(j)
 	}
 	fmt.Fprintf(os.Stderr, "\n%s has joined with the identity %s; next, on your own computer, run:\n", j.Name,
 		j.Identity.Fingerprint())

@@ -139,9 +139,12 @@ func printInventory(ctx context.Context) error {
 		return err
 	}
 	host.Host = cmp.Or(string(enrolled.Name), host.Host)
-	line, err := json.Marshal(host, jsontext.AllowInvalidUTF8(true))
-	fmt.Fprintf(stdout, "%s\n", line)
-	return err
+	return printJSON(host)
+}
+
+// printJSON prints a result as one line. It allows invalid UTF-8, which file names and commands' output can contain.
+func printJSON(result any) error {
+	return json.MarshalEncode(jsontext.NewEncoder(stdout, jsontext.AllowInvalidUTF8(true)), result, json.Deterministic(true))
 }
 
 func thisMachine() privileges.Machine {

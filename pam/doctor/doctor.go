@@ -124,8 +124,7 @@ func (p HostState) checkPAM(service, account string) []Finding {
 
 // report returns a report without findings.
 func (p HostState) report() Report {
-	r := Report{Host: p.Host.Name, Mode: Mode(), Version: p.Version, CheckedAt: statement.TimeOf(p.Now()),
-		Findings: []Finding{}}
+	r := Report{Host: p.Host.Name, Mode: Mode(), Version: p.Version, CheckedAt: statement.TimeOf(p.Now())}
 	if p.Unread == nil {
 		r.Policy = p.Chain.Ref().Revision
 		r.PolicyExpires = p.Chain.Current().Expires

@@ -27,8 +27,7 @@ type Verdict struct {
 // nor a running agent.
 func Assess(ctx context.Context, p HostState, trial Outcome) Verdict {
 	r := p.report()
-	v := Verdict{Mode: r.Mode, Version: r.Version, Policy: r.Policy, CheckedAt: r.CheckedAt, Findings: []Finding{},
-		Warnings: []Finding{}, Changes: append([]enforce.Change{}, trial.Changes...)}
+	v := Verdict{Mode: r.Mode, Version: r.Version, Policy: r.Policy, CheckedAt: r.CheckedAt, Changes: trial.Changes}
 
 	for _, f := range slices.Concat(p.checkSettings(), finished(checkVersions(ctx, p)), CheckModule(ctx, p), trial.Refusals) {
 		if !slices.ContainsFunc(v.Findings, func(known Finding) bool { return known.What == f.What }) {

@@ -2,7 +2,7 @@ package enforce
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"os"
@@ -300,7 +300,7 @@ func readUndo() (undo, error) {
 }
 
 func writeUndo(u undo) error {
-	text, err := json.Marshal(u)
+	text, err := json.Marshal(u, json.Deterministic(true), json.FormatNilSliceAsNull(true))
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,8 @@
 package pool
 
 import (
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -36,7 +37,8 @@ func (m *Machine) noteRenewal(held storage.Enrolment, chain policy.Chain, failed
 	if failed == nil {
 		err = atomicfile.RemoveNoSync(path)
 	} else {
-		data, _ := json.Marshal(m.failureOf(held, chain, failed)) // cannot fail: Failure has only strings
+		// This cannot fail, because Failure has only strings.
+		data, _ := json.Marshal(m.failureOf(held, chain, failed), jsontext.AllowInvalidUTF8(true), jsontext.EscapeForHTML(true))
 		// Write in place, not atomically. If /run is full, this still creates an empty file, which LastFailure treats
 		// as a failure.
 		err = os.WriteFile(path, data, 0o600)
