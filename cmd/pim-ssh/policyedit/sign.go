@@ -63,7 +63,7 @@ type signedJSON struct {
 // SignFile implements pim-ssh policy sign. It signs a policy.yaml as the next revision, or adds a signature to a signed
 // policy file, and writes the result to a file. It publishes nothing.
 func SignFile(ctx context.Context, env *cli.Env, flags RevisionFlags) error {
-	data, err := ReadText(flags.File)
+	data, err := ReadText(flags.File, bounded.ReadSigned)
 	if err != nil {
 		return err
 	}

@@ -193,7 +193,7 @@ func (s Source) IsInForce(chain policy.Chain) bool {
 // ReadFile reads and parses a policy.yaml. If a value is ambiguous, such as a date without a time, it tells the user
 // how the value was interpreted.
 func ReadFile(env *cli.Env, path string) (policyfile.File, error) {
-	text, err := ReadText(path)
+	text, err := ReadText(path, bounded.ReadFile)
 	if err != nil {
 		return policyfile.File{}, err
 	}
@@ -207,9 +207,9 @@ func PrintNotes(env *cli.Env, notes policyfile.Errors) {
 	PrintRemarks(env.Term.Info, "note", notes)
 }
 
-// ReadText reads a policy.yaml. If the file is missing, the error suggests how to create it.
-func ReadText(path string) ([]byte, error) {
-	text, err := bounded.ReadSigned(path)
+// ReadText reads a policy file with a function of package bounded. If the file is missing, the error suggests how to create it.
+func ReadText(path string, read func(string) ([]byte, error)) ([]byte, error) {
+	text, err := read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.Invalid(exportHint(path), "no such file: %s", path)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
@@ -66,7 +67,7 @@ func checkCommand(env *cli.Env) *cobra.Command {
 }
 
 func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
-	data, err := policyedit.ReadText(path)
+	data, err := policyedit.ReadText(path, bounded.ReadFile)
 	if err != nil {
 		return err
 	}
