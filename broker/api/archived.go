@@ -37,7 +37,7 @@ type Archived struct {
 
 // Archived returns where a broker's copy of the audit log begins.
 func (c *Client) Archived(ctx context.Context) (Archived, error) {
-	return getAs[Archived](ctx, c, "/v1/archived")
+	return c.Get[Archived](ctx, "/v1/archived")
 }
 
 // UnverifiedCarryover is the archive snapshot that a broker keeps instead of the archived events. carryover.Open

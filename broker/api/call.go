@@ -25,14 +25,9 @@ func (c *Client) get(ctx context.Context, pathAndQuery string, into any) error {
 	return c.call(ctx, http.MethodGet, pathAndQuery, nil, into)
 }
 
-// Get sends a GET request and decodes the response as a T. It is for the routes whose answers have types that this
-// package must not import; see package auditquery.
-func (c *Client) Get[T any](ctx context.Context, pathAndQuery string) (T, error) {
-	return getAs[T](ctx, c, pathAndQuery)
-}
-
-// getAs sends a GET request and decodes the response as a T.
-func getAs[T any](ctx context.Context, c *Client, pathAndQuery string) (answer T, err error) {
+// Get sends a GET request and decodes the response as a T. Package auditquery uses it for the routes whose answers
+// have types that this package must not import.
+func (c *Client) Get[T any](ctx context.Context, pathAndQuery string) (answer T, err error) {
 	err = c.get(ctx, pathAndQuery, &answer)
 	return answer, err
 }

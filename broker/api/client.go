@@ -177,7 +177,7 @@ func (c *Client) Close() { c.transport.CloseIdleConnections() }
 // Policies returns the policy revisions whose numbers are greater than the "after" argument, in order. It also returns
 // the revision that is waiting out its delay, if any. The caller must verify them all with policy.Chain.
 func (c *Client) Policies(ctx context.Context, after uint64) (Policies, error) {
-	return getAs[Policies](ctx, c, "/v1/policy?after="+strconv.FormatUint(after, 10))
+	return c.Get[Policies](ctx, "/v1/policy?after="+strconv.FormatUint(after, 10))
 }
 
 // PackedPolicies is like Policies, but lets the broker send revisions as deltas instead of full documents. Decode the
@@ -198,59 +198,59 @@ func (c *Client) Submit(ctx context.Context, proof statement.Proof) (Answer, err
 
 // Whoami returns who the caller is in the broker's current policy.
 func (c *Client) Whoami(ctx context.Context) (Whoami, error) {
-	return getAs[Whoami](ctx, c, "/v1/whoami")
+	return c.Get[Whoami](ctx, "/v1/whoami")
 }
 
 // Roles returns every role.
 func (c *Client) Roles(ctx context.Context) ([]RoleView, error) {
-	answer, err := getAs[Roles](ctx, c, "/v1/roles")
+	answer, err := c.Get[Roles](ctx, "/v1/roles")
 	return answer.Roles, err
 }
 
 // Requests returns the pending requests that concern the caller.
 func (c *Client) Requests(ctx context.Context) ([]RequestView, error) {
-	answer, err := getAs[Requests](ctx, c, "/v1/requests")
+	answer, err := c.Get[Requests](ctx, "/v1/requests")
 	return answer.Requests, err
 }
 
 // AllRequests returns the requests that concern the caller, including ended ones that brokers still have.
 func (c *Client) AllRequests(ctx context.Context) ([]RequestView, error) {
-	answer, err := getAs[Requests](ctx, c, "/v1/requests?all=true")
+	answer, err := c.Get[Requests](ctx, "/v1/requests?all=true")
 	return answer.Requests, err
 }
 
 // Request returns one request, given an unambiguous prefix of the request's id or of its grant's id.
 func (c *Client) Request(ctx context.Context, id string) (RequestView, error) {
-	return getAs[RequestView](ctx, c, "/v1/requests/"+url.PathEscape(id))
+	return c.Get[RequestView](ctx, "/v1/requests/"+url.PathEscape(id))
 }
 
 // Grants returns the waiting and active grants that concern the caller.
 func (c *Client) Grants(ctx context.Context) ([]GrantView, error) {
-	answer, err := getAs[Grants](ctx, c, "/v1/grants")
+	answer, err := c.Get[Grants](ctx, "/v1/grants")
 	return answer.Grants, err
 }
 
 // Grant returns one grant, given an unambiguous prefix of the grant's id or of its request's id. The holder also gets
 // certificates.
 func (c *Client) Grant(ctx context.Context, id string) (GrantView, error) {
-	return getAs[GrantView](ctx, c, "/v1/grants/"+url.PathEscape(id))
+	return c.Get[GrantView](ctx, "/v1/grants/"+url.PathEscape(id))
 }
 
 // Inbox returns the requests that the caller can decide now.
 func (c *Client) Inbox(ctx context.Context) ([]RequestView, error) {
-	answer, err := getAs[Requests](ctx, c, "/v1/inbox")
+	answer, err := c.Get[Requests](ctx, "/v1/inbox")
 	return answer.Requests, err
 }
 
 // Reviews returns the emergency grants that the caller may review. An auditor gets all unreviewed emergency grants.
 func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
-	answer, err := getAs[Reviews](ctx, c, "/v1/reviews")
+	answer, err := c.Get[Reviews](ctx, "/v1/reviews")
 	return answer.Reviews, err
 }
 
 // ReadDrills returns the status of recent drills. The status is nil if the broker is still reading the audit log.
 func ReadDrills(ctx context.Context, c *Client) (*broker.DrillStatus, error) {
-	page, err := getAs[BreakglassSessions](ctx, c, "/v1/entries")
+	page, err := c.Get[BreakglassSessions](ctx, "/v1/entries")
 	return page.Drills, err
 }
 
@@ -258,7 +258,7 @@ func ReadDrills(ctx context.Context, c *Client) (*broker.DrillStatus, error) {
 func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
 	return pagedList[EntryView, uint64]{
 		fetch: func(after uint64) ([]EntryView, bool, error) {
-			page, err := getAs[BreakglassSessions](ctx, c, fmt.Sprintf("/v1/entries?after=%d", after))
+			page, err := c.Get[BreakglassSessions](ctx, fmt.Sprintf("/v1/entries?after=%d", after))
 			return page.Entries, page.More, err
 		},
 		key: func(e EntryView) uint64 { return e.Index }, compare: cmp.Compare[uint64],
@@ -267,23 +267,23 @@ func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
 
 // BlockedKeys returns the caller's blocked keys. Operators, auditors and stewards get all users' blocked keys.
 func (c *Client) BlockedKeys(ctx context.Context) ([]broker.BlockedKey, error) {
-	answer, err := getAs[BlockedKeys](ctx, c, "/v1/blocked-keys")
+	answer, err := c.Get[BlockedKeys](ctx, "/v1/blocked-keys")
 	return answer.Keys, err
 }
 
 // Activity returns one page of the hosts' reports about a grant. For the first page, pass after=0.
 func (c *Client) Activity(ctx context.Context, id broker.GrantID, after uint64) (Activity, error) {
-	return getAs[Activity](ctx, c, fmt.Sprintf("/v1/activity/%s?after=%d", id, after))
+	return c.Get[Activity](ctx, fmt.Sprintf("/v1/activity/%s?after=%d", id, after))
 }
 
 // Unready returns the hosts of a request on which its grant may not work.
 func (c *Client) Unready(ctx context.Context, id broker.RequestID) (Unready, error) {
-	return getAs[Unready](ctx, c, "/v1/unready/"+string(id))
+	return c.Get[Unready](ctx, "/v1/unready/"+string(id))
 }
 
 // Renewals returns the caller's open requests to renew an eligibility. A steward gets everybody's.
 func (c *Client) Renewals(ctx context.Context) ([]broker.Renewal, error) {
-	answer, err := getAs[Renewals](ctx, c, "/v1/renewals")
+	answer, err := c.Get[Renewals](ctx, "/v1/renewals")
 	return answer.Renewals, err
 }
 
@@ -318,14 +318,14 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 
 // DroppedHost returns the identity key of the last machine with this name that was dropped from a pool, or "".
 func (c *Client) DroppedHost(ctx context.Context, name statement.HostName) (statement.Key, error) {
-	answer, err := getAs[Hosts](ctx, c, "/v1/hosts?dropped="+string(name))
+	answer, err := c.Get[Hosts](ctx, "/v1/hosts?dropped="+string(name))
 	return answer.Dropped, err
 }
 
 // Ask fetches a request that the calling user started on a host with "pim-ssh sudo", given its confirmation code. The
 // request is in the form of a report signed by that host.
 func (c *Client) Ask(ctx context.Context, code statement.AskCode) (statement.Proof, error) {
-	answer, err := getAs[SudoRequestView](ctx, c, "/v1/asks/"+string(code))
+	answer, err := c.Get[SudoRequestView](ctx, "/v1/asks/"+string(code))
 	return answer.Report, err
 }
 
@@ -346,7 +346,7 @@ func (c *Client) HostReports(ctx context.Context, host statement.HostName) (Host
 func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error) error {
 	return pagedList[HostReport, statement.HostName]{
 		fetch: func(after statement.HostName) ([]HostReport, bool, error) {
-			page, err := getAs[HostReports](ctx, c, "/v1/standing?after="+string(after))
+			page, err := c.Get[HostReports](ctx, "/v1/standing?after="+string(after))
 			return page.Hosts, page.More, err
 		},
 		key: func(r HostReport) statement.HostName { return r.Host }, compare: cmp.Compare[statement.HostName],

@@ -126,13 +126,13 @@ func (c Cluster) BrokenLinks() string {
 
 // Cluster returns the status of all brokers, as one of them sees it, to operators, auditors and stewards.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
-	return getAs[Cluster](ctx, c, "/v1/cluster")
+	return c.Get[Cluster](ctx, "/v1/cluster")
 }
 
 // ClusterWithLinks is like Cluster, but also asks which brokers can connect to each other (BrokerView.Reaches). To find
 // out, every broker dials every other, so the call takes several seconds if a link is broken.
 func (c *Client) ClusterWithLinks(ctx context.Context) (Cluster, error) {
-	return getAs[Cluster](ctx, c, "/v1/cluster?links=true")
+	return c.Get[Cluster](ctx, "/v1/cluster?links=true")
 }
 
 // CheckDestinations returns an error of the kind Invalid if a broker has DestinationProblems.

@@ -52,7 +52,7 @@ type UnconfirmedHost struct {
 
 // UnconfirmedEnds returns the early ends in the state EndUnconfirmed among the grants that concern the caller.
 func (c *Client) UnconfirmedEnds(ctx context.Context) ([]EarlyEnd, error) {
-	answer, err := getAs[EarlyEnds](ctx, c, "/v1/early-ends")
+	answer, err := c.Get[EarlyEnds](ctx, "/v1/early-ends")
 	return answer.Ends, err
 }
 

@@ -18,38 +18,38 @@ const (
 
 // OwnRequests is like Requests, but the broker may omit other users' requests.
 func (c *Client) OwnRequests(ctx context.Context) ([]RequestView, error) {
-	answer, err := getAs[Requests](ctx, c, "/v1/requests?all=false&only="+OnlyOwn)
+	answer, err := c.Get[Requests](ctx, "/v1/requests?all=false&only="+OnlyOwn)
 	return answer.Requests, err
 }
 
 // AllOwnRequests is like AllRequests, but the broker may omit other users' requests.
 func (c *Client) AllOwnRequests(ctx context.Context) ([]RequestView, error) {
-	answer, err := getAs[Requests](ctx, c, "/v1/requests?all=true&only="+OnlyOwn)
+	answer, err := c.Get[Requests](ctx, "/v1/requests?all=true&only="+OnlyOwn)
 	return answer.Requests, err
 }
 
 // UnreviewedRequests is like AllRequests, but the broker may omit requests that are not waiting for the caller's
 // review.
 func (c *Client) UnreviewedRequests(ctx context.Context) ([]RequestView, error) {
-	answer, err := getAs[Requests](ctx, c, "/v1/requests?all=true&only="+OnlyUnreviewed)
+	answer, err := c.Get[Requests](ctx, "/v1/requests?all=true&only="+OnlyUnreviewed)
 	return answer.Requests, err
 }
 
 // OwnGrants is like Grants, but the broker may omit other users' grants.
 func (c *Client) OwnGrants(ctx context.Context) ([]GrantView, error) {
-	answer, err := getAs[Grants](ctx, c, "/v1/grants?all=false&only="+OnlyOwn)
+	answer, err := c.Get[Grants](ctx, "/v1/grants?all=false&only="+OnlyOwn)
 	return answer.Grants, err
 }
 
 // ActivityWithoutEnds is Activity, but the broker may leave out the reports of the grant's end. A page can be empty even
 // though more follow.
 func (c *Client) ActivityWithoutEnds(ctx context.Context, id broker.GrantID, after uint64) (Activity, error) {
-	return getAs[Activity](ctx, c, fmt.Sprintf("/v1/activity/%s?after=%d&ends=false", id, after))
+	return c.Get[Activity](ctx, fmt.Sprintf("/v1/activity/%s?after=%d&ends=false", id, after))
 }
 
 // RelatedRequests is like AllRequests, but the broker may omit requests that are unrelated to the given request (see
 // broker.Related).
 func RelatedRequests(ctx context.Context, c *Client, id broker.RequestID) ([]RequestView, error) {
-	answer, err := getAs[Requests](ctx, c, "/v1/requests?all=true&related="+string(id))
+	answer, err := c.Get[Requests](ctx, "/v1/requests?all=true&related="+string(id))
 	return answer.Requests, err
 }

@@ -182,6 +182,6 @@ func (m *HostMatches) add(next HostMatches) {
 
 // RolesWithoutHosts is Roles for a caller that does not need RoleView.Hosts, which may be very long.
 func (c *Client) RolesWithoutHosts(ctx context.Context) ([]RoleView, error) {
-	answer, err := getAs[Roles](ctx, c, "/v1/roles?hosts=false")
+	answer, err := c.Get[Roles](ctx, "/v1/roles?hosts=false")
 	return answer.Roles, err
 }

@@ -98,7 +98,7 @@ func (c *Client) hostStates(ctx context.Context, hosts []statement.HostName) ([]
 		path += separator + "host=" + string(host)
 		separator = "&"
 	}
-	answer, err := getAs[HostStates](ctx, c, path)
+	answer, err := c.Get[HostStates](ctx, path)
 	return answer.Hosts, err
 }
 

@@ -49,7 +49,7 @@ func (c *Client) ReadMailbox(ctx context.Context, line invite.Line) (invite.Mail
 
 // SealedMail returns the encrypted content of a mailbox, for a caller that does not have the join code.
 func (c *Client) SealedMail(ctx context.Context, id statement.Hash) (invite.SealedMail, error) {
-	return getAs[invite.SealedMail](ctx, c.As(nil), mailboxPath(id))
+	return c.As(nil).Get[invite.SealedMail](ctx, mailboxPath(id))
 }
 
 // Reply puts a reply into a join code's mailbox. Repeating it is harmless, but a different reply then fails with

@@ -78,7 +78,7 @@ type GivenUp struct {
 
 // Deliveries returns the leader's delivery progress for each notification destination.
 func (c *Client) Deliveries(ctx context.Context) (Deliveries, error) {
-	return getAs[Deliveries](ctx, c, "/v1/deliveries")
+	return c.Get[Deliveries](ctx, "/v1/deliveries")
 }
 
 // Deliveries asks another broker for its own copy of the delivery progress.

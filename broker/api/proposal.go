@@ -32,5 +32,5 @@ type ProposalView struct {
 
 // Proposals returns the policy revision that waits for signatures.
 func (c *Client) Proposals(ctx context.Context) (Proposals, error) {
-	return getAs[Proposals](ctx, c, "/v1/proposals")
+	return c.Get[Proposals](ctx, "/v1/proposals")
 }

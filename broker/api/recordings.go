@@ -162,7 +162,7 @@ func (c *Client) Pieces(ctx context.Context, of Recording,
 	take func(recording.Piece) error) (unanswered []statement.BrokerName, err error) {
 	err = pagedList[StoredChunk, ChunkKey]{
 		fetch: func(after ChunkKey) ([]StoredChunk, bool, error) {
-			page, err := getAs[ChunkPage](ctx, c, "/v1/pieces/"+of.String()+after.encode())
+			page, err := c.Get[ChunkPage](ctx, "/v1/pieces/"+of.String()+after.encode())
 			unanswered = lists.SortedSet(append(unanswered, page.Unanswered...))
 			return page.Pieces, page.More, err
 		},

@@ -13,5 +13,5 @@ type Revocation struct {
 
 // Revocation returns why a grant was revoked.
 func (c *Client) Revocation(ctx context.Context, id broker.GrantID) (Revocation, error) {
-	return getAs[Revocation](ctx, c, "/v1/revocations/"+string(id))
+	return c.Get[Revocation](ctx, "/v1/revocations/"+string(id))
 }

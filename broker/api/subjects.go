@@ -37,13 +37,13 @@ type SeenSubject struct {
 
 // BlockedSubjects returns the blocked SSO subjects and workload identities.
 func (c *Client) BlockedSubjects(ctx context.Context) ([]BlockedSubject, error) {
-	answer, err := getAs[BlockedSubjects](ctx, c, "/v1/blocked-subjects")
+	answer, err := c.Get[BlockedSubjects](ctx, "/v1/blocked-subjects")
 	return answer.Subjects, err
 }
 
 // SubjectsOf returns the SSO subjects that signed a user's latest messages in the audit log.
 func (c *Client) SubjectsOf(ctx context.Context, person statement.Person) ([]SeenSubject, error) {
-	answer, err := getAs[SeenSubjects](ctx, c, "/v1/subjects/"+inPath(person))
+	answer, err := c.Get[SeenSubjects](ctx, "/v1/subjects/"+inPath(person))
 	return answer.Subjects, err
 }
 

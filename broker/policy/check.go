@@ -180,7 +180,7 @@ func (c *checker) checkKeys(path []string, keys []statement.Key, person string, 
 	if len(keys) == 0 {
 		c.report(path, "%s has no key, so nobody could act as %s: add a public key", person, person)
 	}
-	checkSet(c, path, keys)
+	c.checkSet(path, keys)
 	for _, key := range keys {
 		if !c.isDecoded || key.IsPasskey() {
 			if _, err := statement.ParseKey(string(key)); err != nil {
@@ -269,7 +269,7 @@ func (c *checker) checkRequiredUsers(path []string, people []statement.Person) {
 
 // checkKnown checks that a list of users is sorted, has no duplicates, and names only users in the document.
 func (c *checker) checkKnown(path []string, people []statement.Person) {
-	checkSet(c, path, people)
+	c.checkSet(path, people)
 	for _, person := range people {
 		if _, known := c.doc.People[person]; !known {
 			c.report(below(path, string(person)), "%q is not listed under people", person)
@@ -282,7 +282,7 @@ func at(path ...string) []string { return path }
 func below(path []string, more ...string) []string { return slices.Concat(path, more) }
 
 // checkSet reports members of a list that are out of order or repeated.
-func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
+func (c *checker) checkSet[T cmp.Ordered](path []string, list []T) {
 	for i := 1; i < len(list); i++ {
 		if list[i] == list[i-1] {
 			c.report(below(path, fmt.Sprint(list[i])), "is listed twice")
@@ -295,7 +295,7 @@ func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 // checkNames checks that a list of groups and users is sorted and has no duplicates. It reports whether the callback
 // accepts every name.
 func (c *checker) checkNames(path []string, names []Name, check func([]string, Name) bool) bool {
-	checkSet(c, path, names)
+	c.checkSet(path, names)
 	allValid := true
 	for _, name := range names {
 		isValid := check(below(path, string(name)), name)

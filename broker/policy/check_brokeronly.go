@@ -57,7 +57,7 @@ var zone = sync.OnceValue(func() *regexp.Regexp {
 })
 
 func (c *checker) checkNetworks(path []string, role Role) {
-	checkSet(c, path, role.Networks)
+	c.checkSet(path, role.Networks)
 	for _, network := range role.Networks {
 		prefix, err := netip.ParsePrefix(network)
 		if err != nil || prefix.Masked().String() != network || prefix.Addr().Is4In6() {

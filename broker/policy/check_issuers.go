@@ -48,7 +48,7 @@ func (c *checker) checkIssuers() {
 		c.checkMachine(name, c.doc.Machines[name])
 	}
 
-	checkSet(c, at("auditors"), c.doc.AuditorGroups)
+	c.checkSet(at("auditors"), c.doc.AuditorGroups)
 	for _, group := range c.doc.AuditorGroups {
 		c.checkDirectoryGroup(at("auditors", string(group)), group)
 	}
@@ -133,7 +133,7 @@ func (c *checker) checkClaimText(path []string, text string, required bool) {
 }
 
 func (c *checker) checkClaimTexts(path []string, texts []string) {
-	checkSet(c, path, texts)
+	c.checkSet(path, texts)
 	for _, text := range texts {
 		c.checkClaimText(path, text, true)
 	}

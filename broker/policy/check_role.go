@@ -38,7 +38,7 @@ func (c *checker) checkRoleHosts(path []string, role Role) {
 // checkGivenAccounts validates the Unix accounts to which a role gives access. Reserved system accounts are refused,
 // except for root.
 func (c *checker) checkGivenAccounts(path []string, accounts []statement.Account) {
-	checkSet(c, path, accounts)
+	c.checkSet(path, accounts)
 	for _, account := range accounts {
 		c.checkAccountName(below(path, string(account)), account)
 		if why, isReserved := reserved[account.Folded()]; isReserved && account != "root" {
@@ -59,7 +59,7 @@ func (c *checker) checkSudo(path []string, role Role) {
 			c.report(commands, "ALL already covers the other commands: remove them")
 		}
 
-		checkSet(c, commands, rule.Commands)
+		c.checkSet(commands, rule.Commands)
 		for _, command := range rule.Commands {
 			if _, err := ParseCommand(string(command)); err != nil {
 				c.report(below(commands, string(command)), "%v", err)

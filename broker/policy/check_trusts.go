@@ -30,7 +30,7 @@ func (c *checker) checkApprover(path []string, name Name) bool {
 // checkTrusts refuses a role that a compromised identity provider could obtain alone, unless the role's "trusts"
 // setting lists that provider.
 func (c *checker) checkTrusts(path []string, role Role) {
-	checkSet(c, path, role.Trusts)
+	c.checkSet(path, role.Trusts)
 	for _, issuer := range role.Trusts {
 		if _, known := c.doc.Issuers[issuer]; !known {
 			c.report(below(path, string(issuer)), "%q is not listed under issuers", issuer)

@@ -66,7 +66,7 @@ func (c *checker) checkListedKeysOnly() {
 	}
 	c.checkVersion(path, 5)
 	c.checkSelector(below(path, "hosts"), only.Hosts)
-	checkSet(c, below(path, "except"), only.Except)
+	c.checkSet(below(path, "except"), only.Except)
 	for _, account := range only.Except {
 		c.checkAccountName(below(path, "except", string(account)), account)
 	}
@@ -84,7 +84,7 @@ func (d *Document) HasDirectoryAccounts() bool {
 
 // PeoplesAccounts returns each account that some revision has given to a listed user, sorted.
 func (c Chain) PeoplesAccounts() []statement.Account {
-	return slices.Sorted(maps.Keys(lastOwners[statement.Account](c, "account")))
+	return slices.Sorted(maps.Keys(c.lastOwners[statement.Account]("account")))
 }
 
 // ListedSince returns the revision that most recently added a user to the policy, or 0 if the user is not in the

@@ -95,7 +95,7 @@ func (c *checker) checkPage() {
 
 func (c *checker) checkPasskeys(path []string, keys []statement.Key, person string, owners map[statement.Key]string) {
 	path = below(path, "passkeys")
-	checkSet(c, path, keys)
+	c.checkSet(path, keys)
 	if len(keys) > MaxPasskeys {
 		c.report(path, "has %d keys, but the limit is %d", len(keys), MaxPasskeys)
 	}

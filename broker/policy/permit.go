@@ -26,7 +26,7 @@ func (c *checker) checkPermit(path []string, role Role) {
 	if !role.HasLogins() {
 		c.report(path, "has no effect, because the role has no accounts to log in to: remove it")
 	}
-	checkSet(c, path, role.Permit)
+	c.checkSet(path, role.Permit)
 	for _, p := range role.Permit {
 		if _, err := ParsePermission(string(p)); err != nil {
 			c.report(below(path, string(p)), "%v", err)

@@ -78,7 +78,7 @@ func (c *checker) checkPins() {
 			c.report(path, "is still an operator's key")
 		}
 
-		checkSet(c, path, c.doc.Pins[key])
+		c.checkSet(path, c.doc.Pins[key])
 		for _, pin := range c.doc.Pins[key] {
 			if b, err := base64.RawURLEncoding.Strict().DecodeString(string(pin)); err != nil || len(b) != pinBytes {
 				c.report(path, "%.40q is not %d bytes in base64", pin, pinBytes)

@@ -149,7 +149,7 @@ func (c *checker) checkPoolSigners(path []string, pool Pool) {
 	}
 	c.checkClaimText(below(path, "instance"), pool.Instance, false)
 
-	checkSet(c, below(path, "keys"), pool.Keys)
+	c.checkSet(below(path, "keys"), pool.Keys)
 	for _, key := range pool.Keys {
 		keyPath := below(path, "keys", string(key))
 		owner, isUserKey := c.doc.KeyOwner(key)

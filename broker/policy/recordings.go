@@ -58,7 +58,7 @@ func (c *checker) checkRecordings() {
 		return
 	}
 	c.checkVersion(path, 5)
-	checkSet(c, below(path, "recipients"), r.Recipients)
+	c.checkSet(below(path, "recipients"), r.Recipients)
 	if len(r.Recipients) == 0 || len(r.Recipients) > MaxRecipients {
 		c.report(below(path, "recipients"), "must list 1 to %d keys", MaxRecipients)
 	}

@@ -86,7 +86,7 @@ func (c *checker) checkSelector(path []string, s Selector) {
 		c.report(path, "selects no host: write any, names or labels")
 	}
 
-	checkSet(c, below(path, "names"), s.Names)
+	c.checkSet(below(path, "names"), s.Names)
 	for _, host := range s.Names {
 		if _, err := statement.ParseHostName(string(host)); err != nil {
 			c.report(below(path, "names", string(host)), "%v", err)

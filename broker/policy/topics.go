@@ -208,7 +208,7 @@ func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 
 // everListed returns all values that one part of the policy has ever had, sorted and without duplicates. For example,
 // the topic "ca" gives the CA keys of all revisions.
-func everListed[T ~string](c Chain, topic Topic) []T {
+func (c Chain) everListed[T ~string](topic Topic) []T {
 	found := map[T]bool{}
 	for _, detail := range c.changes(0, topic) {
 		found[T(detail)] = true
@@ -218,14 +218,14 @@ func everListed[T ~string](c Chain, topic Topic) []T {
 }
 
 // AllCAKeys returns the CA keys of all revisions, sorted.
-func (c Chain) AllCAKeys() []statement.Key { return everListed[statement.Key](c, "ca") }
+func (c Chain) AllCAKeys() []statement.Key { return c.everListed[statement.Key]("ca") }
 
 // AllBrokerKeys returns the brokers' identity keys of all revisions, sorted.
-func (c Chain) AllBrokerKeys() []statement.Key { return everListed[statement.Key](c, "identity") }
+func (c Chain) AllBrokerKeys() []statement.Key { return c.everListed[statement.Key]("identity") }
 
 // AllOwners returns the users who have held a key or passkey in any revision, sorted.
 func (c Chain) AllOwners(key statement.Key) []statement.Person {
-	return everListed[statement.Person](c, TopicKey(key))
+	return c.everListed[statement.Person](TopicKey(key))
 }
 
 // FirstListed returns the first revision that lists a key or passkey; 0 if none does.
@@ -238,17 +238,17 @@ func (c Chain) FirstListed(key statement.Key) uint64 {
 
 // LastOwners returns every key and passkey that was ever listed, with the user who held it last.
 func (c Chain) LastOwners() map[statement.Key]statement.Person {
-	return lastOwners[statement.Key](c, "key")
+	return c.lastOwners[statement.Key]("key")
 }
 
 // AllAccountOwners returns the users who have had the given personal account in any revision, sorted.
 func (c Chain) AllAccountOwners(account statement.Account) []statement.Person {
-	return everListed[statement.Person](c, Topic("account "+account))
+	return c.everListed[statement.Person](Topic("account " + account))
 }
 
 // lastOwners maps each key or account in the policy's history to its most recent owner. The topic must be "key" or
 // "account", for which changedTopics writes lines such as "account ACCOUNT OWNER".
-func lastOwners[T ~string](c Chain, topic Topic) map[T]statement.Person {
+func (c Chain) lastOwners[T ~string](topic Topic) map[T]statement.Person {
 	owners := map[T]statement.Person{}
 	for _, line := range c.changes(0, topic) {
 		space := strings.LastIndexByte(line, ' ')

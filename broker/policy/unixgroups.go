@@ -64,7 +64,7 @@ func (c *checker) checkUnixGroups(path []string, role Role) {
 		c.report(path, "has %d groups, but the limit is %d", len(role.Groups), maxUnixGroups)
 		return
 	}
-	checkSet(c, path, role.Groups)
+	c.checkSet(path, role.Groups)
 	for _, group := range role.Groups {
 		if _, err := ParseUnixGroup(string(group)); err != nil {
 			c.report(below(path, string(group)), "%v", err)

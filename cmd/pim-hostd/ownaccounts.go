@@ -33,7 +33,7 @@ var notedDisk storage.Waiter
 // Note writes a marker file to say that a local account belongs to an SSO user (see accounts.Files.Note). It gives up
 // quickly if the disk hangs.
 func (o ownAccounts) Note(account statement.Account) (isNew bool, err error) {
-	return storage.Wait(&notedDisk, func() (bool, error) { return o.Files.Note(account) })
+	return notedDisk.Wait(func() (bool, error) { return o.Files.Note(account) })
 }
 
 // Make creates an account by running make-account in a separate unit, because the agent's unit cannot write to /etc or

@@ -13,7 +13,6 @@ import (
 	"pim-ssh/pam/agent/daemons"
 	"pim-ssh/pam/agent/endnotes"
 	"pim-ssh/pam/agent/ledger"
-	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -87,7 +86,7 @@ func (a *Agent) rootlessAccount(p system.Stat, ofSession statement.Account) stat
 	if err != nil || uid == 0 {
 		return ""
 	}
-	local, _ := storage.Wait(&a.inspections, func() (system.Passwd, error) { return system.ReadPasswd("/etc/passwd") })
+	local, _ := a.inspections.Wait(func() (system.Passwd, error) { return system.ReadPasswd("/etc/passwd") })
 	if i := slices.IndexFunc(local, func(account system.Account) bool { return account.UID == uid }); i >= 0 {
 		return statement.Account(local[i].Name)
 	}
@@ -109,7 +108,7 @@ func (a *Agent) noteVictims(w *window) {
 		}
 	}
 	if m := w.membership; len(m.Groups) > 0 { // after a timeout, the processes are still killed, but not named
-		w.termination.Outside, _ = storage.Wait(&a.inspections, func() ([]system.Stat, error) { return m.OutsideUnits(), nil })
+		w.termination.Outside, _ = a.inspections.Wait(func() ([]system.Stat, error) { return m.OutsideUnits(), nil })
 	}
 }
 
@@ -132,7 +131,7 @@ func (a *Agent) finalNotes(w *window, g ledger.Grant) (notes []string, continues
 	// If the timers killed the sessions before the agent could look, only its journal shows an interrupted package manager.
 	sessions, _ := w.termination.Found()
 	wasMissed := sessions == 0 && len(a.sessions.ofGrant(w.stem)) > 0
-	moved, err := storage.Wait(&a.inspections, func() ([]string, error) {
+	moved, err := a.inspections.Wait(func() ([]string, error) {
 		if wasMissed {
 			if journal, _ := os.ReadDir(a.config.PackageJournal); len(journal) > 0 {
 				a.facts.Add(endnotes.Packages, a.config.PackageManagers[0], g.Stem)

@@ -68,11 +68,11 @@ func (s *scanner) programs(ctx context.Context, accounts []system.Account) {
 }
 
 func (s *scanner) realPath(path string) (string, error) {
-	return guarded(&s.stalls, s.path(path), func() (string, error) { return filepath.EvalSymlinks(s.path(path)) })
+	return s.stalls.guarded(s.path(path), func() (string, error) { return filepath.EvalSymlinks(s.path(path)) })
 }
 
 func (s *scanner) isForeign(dir string) bool {
-	kind, err := guarded(&s.stalls, dir, func() (int64, error) { return fileSystemType(dir) })
+	kind, err := s.stalls.guarded(dir, func() (int64, error) { return fileSystemType(dir) })
 	return errors.Is(err, errStalled) || (err == nil && foreignFileSystems[kind])
 }
 

@@ -69,7 +69,7 @@ const (
 // "most" limits how many files it reads.
 func (s *scanner) paths(ctx context.Context, kind Kind, pattern string, most int) {
 	pattern = s.path(pattern)
-	found, _ := guarded(&s.stalls, pattern, func() ([]string, error) { return filepath.Glob(pattern) }) // the patterns are valid
+	found, _ := s.stalls.guarded(pattern, func() ([]string, error) { return filepath.Glob(pattern) }) // the patterns are valid
 	w := walk{s, func(path string, entry fs.DirEntry, _ *zone) bool {
 		if !s.isTemporary(path) && !s.isRuntimesOwn(path, entry) {
 			s.add(kind, path)
@@ -110,7 +110,7 @@ func (s *scanner) dropEndedGrants() {
 
 // add reads the state of one path into the snapshot.
 func (s *scanner) add(kind Kind, path string) {
-	state, err := guarded(&s.stalls, path, func() (State, error) { return s.stateOf(kind, path) })
+	state, err := s.stalls.guarded(path, func() (State, error) { return s.stateOf(kind, path) })
 	if err != nil && !errors.Is(err, errStalled) {
 		s.omit("%s: %v", s.machinePath(path), err)
 	}

@@ -49,7 +49,7 @@ func within[T any](limit time.Duration, call func() (T, error)) (T, error) {
 
 // guarded runs a call that uses a path, unless that path is known to hang. The call must change nothing that its caller
 // can see, because it may still be running afterwards.
-func guarded[T any](s *stalls, path string, call func() (T, error)) (T, error) {
+func (s *stalls) guarded[T any](path string, call func() (T, error)) (T, error) {
 	if isBelowAny(path, s.paths) {
 		return *new(T), errStalled
 	}
@@ -93,7 +93,7 @@ func isBelowAny(path string, dirs []string) bool {
 }
 
 func (s *stalls) stat(path string) (fs.FileInfo, error) {
-	return guarded(s, path, func() (fs.FileInfo, error) { return os.Stat(path) })
+	return s.guarded(path, func() (fs.FileInfo, error) { return os.Stat(path) })
 }
 
 // skipped returns the paths that the scan skipped because their file system hung. It also returns messages about them,

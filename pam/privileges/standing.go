@@ -241,7 +241,7 @@ func (c *collector) text(path string) ([]byte, fs.FileInfo, error) {
 		text []byte
 		info fs.FileInfo
 	}
-	f, err := guarded(&c.stalls, path, func() (f file, err error) {
+	f, err := c.stalls.guarded(path, func() (f file, err error) {
 		f.text, f.info, err = c.readLimited(path)
 		return f, err
 	})

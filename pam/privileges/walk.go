@@ -40,7 +40,7 @@ type directory struct {
 func (w walk) run(ctx context.Context, most int, tops ...string) []*directory {
 	var all directory
 	for _, top := range tops {
-		if info, err := guarded(&w.stalls, top, func() (fs.FileInfo, error) { return os.Lstat(top) }); err == nil {
+		if info, err := w.stalls.guarded(top, func() (fs.FileInfo, error) { return os.Lstat(top) }); err == nil {
 			w.enqueue(&all, top, fs.FileInfoToDirEntry(info))
 		} else {
 			w.unreadable(top, err)
@@ -89,7 +89,7 @@ func (w walk) read(d *directory, most int) int {
 		entries []fs.DirEntry
 	}
 	file := d.file
-	got, err := guarded(&w.stalls, d.path, func() (b batch, err error) {
+	got, err := w.stalls.guarded(d.path, func() (b batch, err error) {
 		b.file = file
 		if file == nil {
 			b.file, err = os.OpenFile(d.path, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
@@ -162,7 +162,7 @@ func (s *scanner) noteUnfinished(trees []*directory, suffix string) {
 // does on a mount with nosuid and nodev, so that is how a host with very many files gets a complete scan.
 func (s *scanner) canGivePrivileges(dir string) bool {
 	const inert = unix.MS_NOSUID | unix.MS_NODEV // statfs uses the same bits
-	own, err := guarded(&s.stalls, dir, func() (st unix.Statfs_t, err error) {
+	own, err := s.stalls.guarded(dir, func() (st unix.Statfs_t, err error) {
 		err = unix.Statfs(dir, &st)
 		return st, err
 	})

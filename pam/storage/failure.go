@@ -84,7 +84,7 @@ func (s *AgentDir) Statfs() (unix.Statfs_t, error) {
 	if err := s.Failure(); errors.Is(err, ErrHung) {
 		return unix.Statfs_t{}, err
 	}
-	return readDisk(s, func() (disk unix.Statfs_t, err error) {
+	return s.readDisk(func() (disk unix.Statfs_t, err error) {
 		err = unix.Statfs(s.dir, &disk)
 		return disk, err
 	})

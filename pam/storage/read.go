@@ -18,11 +18,11 @@ import (
 // to fall back on, and a disk may be slow during a boot.
 func (s *AgentDir) LimitReads() { s.limitsReads.Store(true) }
 
-func readDisk[T any](s *AgentDir, read func() (T, error)) (T, error) {
+func (s *AgentDir) readDisk[T any](read func() (T, error)) (T, error) {
 	if !s.limitsReads.Load() {
 		return read()
 	}
-	return Wait(&s.reads, read)
+	return s.reads.Wait(read)
 }
 
 // maxFile is the size limit in bytes for reading a file. A grant proof with a thousand decisions fits.
@@ -37,7 +37,7 @@ func (s *AgentDir) Read(parts ...string) ([]byte, error) {
 	c := s.unsaved.get(path)
 	if c == nil {
 		version := s.known.version()
-		data, err := readDisk(s, func() ([]byte, error) { return readFile(s.Path(path)) })
+		data, err := s.readDisk(func() ([]byte, error) { return readFile(s.Path(path)) })
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			s.known.noteRead(version, path, change{data: data, isRemoved: err != nil})
 		}
@@ -81,7 +81,7 @@ func (s *AgentDir) Has(parts ...string) bool {
 	path := filepath.Join(parts...)
 	c := s.unsaved.get(path)
 	if c == nil {
-		_, err := readDisk(s, func() (fs.FileInfo, error) { return os.Lstat(s.Path(path)) })
+		_, err := s.readDisk(func() (fs.FileInfo, error) { return os.Lstat(s.Path(path)) })
 		if !errors.Is(err, ErrHung) {
 			return err == nil
 		}
@@ -113,7 +113,7 @@ func (s *AgentDir) List(dir string) ([]string, error) {
 
 func (s *AgentDir) listDisk(dir string) (names []string, err error) {
 	version := s.known.version()
-	entries, err := readDisk(s, func() ([]fs.DirEntry, error) { return os.ReadDir(s.Path(dir)) })
+	entries, err := s.readDisk(func() ([]fs.DirEntry, error) { return os.ReadDir(s.Path(dir)) })
 	if errors.Is(err, ErrHung) {
 		if names, isKnown := s.known.list(dir); isKnown {
 			return names, nil

@@ -27,7 +27,7 @@ type Waiter struct {
 // Wait runs call in a goroutine and returns its result, or ErrHung after the timeout w.Patience. In that case call
 // keeps running, so it must not write to variables that the caller uses. If an earlier call is still hung, Wait returns
 // ErrHung at once, without running call.
-func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
+func (w *Waiter) Wait[T any](call func() (T, error)) (T, error) {
 	var none, result T
 	if w.isOverdue() {
 		return none, ErrHung
@@ -74,7 +74,7 @@ func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 
 // Do runs call with a timeout, like Wait, for a function that returns only an error.
 func (w *Waiter) Do(call func() error) error {
-	_, err := Wait(w, func() (struct{}, error) { return struct{}{}, call() })
+	_, err := w.Wait(func() (struct{}, error) { return struct{}{}, call() })
 	return err
 }
 

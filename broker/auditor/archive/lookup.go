@@ -43,7 +43,7 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 			return nil, Damage{p.lostFault()}
 		}
 		if !p.Lost && s.needsRequestsOf(p, links) {
-			requests, err := readIndex(ctx, a, p, threadsFile, func(all []*thread) []*thread { return all })
+			requests, err := a.readIndex(ctx, p, threadsFile, func(all []*thread) []*thread { return all })
 			if err != nil {
 				return nil, err
 			}
@@ -82,7 +82,7 @@ func (a *Archive) linksOf(ctx context.Context, p Period) (*links, error) {
 		if p.Lost {
 			l, err = a.linksOfLost(ctx, p)
 		} else {
-			l, err = readIndex(ctx, a, p, linksFile, func(l links) []*thread { return l.Threads })
+			l, err = a.readIndex(ctx, p, linksFile, func(l links) []*thread { return l.Threads })
 		}
 		if err != nil {
 			return nil, err
@@ -94,7 +94,7 @@ func (a *Archive) linksOf(ctx context.Context, p Period) (*links, error) {
 
 // readIndex reads one of a period's two index files, threadsFile or linksFile. The content is unverified. gzip's
 // checksum catches accidental damage, but a forged index is detected only by Archive.Verify.
-func readIndex[T links | []*thread](ctx context.Context, a *Archive, p Period, base string, threads func(T) []*thread) (T, error) {
+func (a *Archive) readIndex[T links | []*thread](ctx context.Context, p Period, base string, threads func(T) []*thread) (T, error) {
 	data, err := a.reader(ctx).content(p.file(base))
 	if err != nil {
 		return *new(T), err

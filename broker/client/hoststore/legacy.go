@@ -54,8 +54,8 @@ func (s *Store) importLegacy() {
 	// Discard the saved audit log position, so that all host changes are fetched again. Release 0.4.0 could advance
 	// that position past a host removal that it had not applied.
 	state.Progress = Progress{IsLarge: state.Progress.IsLarge}
-	importTable(s, LeftPool, "pools-left")
-	importTable(s, FormerHosts, "hosts-former")
+	s.importTable(LeftPool, "pools-left")
+	s.importTable(FormerHosts, "hosts-former")
 
 	prunedUntil, removals, _ := strings.Cut(s.legacyText("hosts-removed"), "\n")
 	state.PrunedUntil, _ = statement.ParseTime(prunedUntil)
@@ -97,7 +97,7 @@ func (s *Store) importHost(names []string, proofs string) {
 	s.ReplaceHost(host.Name(), &host)
 }
 
-func importTable[V any](s *Store, table Table[statement.HostName, V], file string) {
+func (s *Store) importTable[V any](table Table[statement.HostName, V], file string) {
 	var values map[statement.HostName]V
 	if json.Unmarshal([]byte(s.legacyText(file)), &values) != nil {
 		return

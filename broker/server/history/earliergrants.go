@@ -23,7 +23,7 @@ const (
 // Earlier returns the latest grants that the requester had for the same role, within summary.EarlierPeriod before now.
 func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earlier, error) {
 	answer := summary.Earlier{Enrolments: map[statement.HostName]statement.Proof{}}
-	filed, err := eventIn[*event.RequestFiled](h, id)
+	filed, err := h.eventIn[*event.RequestFiled](id)
 	if filed == nil || err != nil {
 		return answer, err
 	}

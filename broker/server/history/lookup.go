@@ -60,12 +60,12 @@ func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEn
 
 // Revocation returns the event that revoked a grant; nil if none did.
 func (h *History) Revocation(id broker.GrantID) (*event.GrantRevoked, error) {
-	return eventIn[*event.GrantRevoked](h, id.Stem().Request())
+	return h.eventIn[*event.GrantRevoked](id.Stem().Request())
 }
 
 // eventIn returns a request's first event of one type; nil if it has none.
-func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error) {
-	all, err := EventsIn[E](h, id)
+func (h *History) eventIn[E event.Event](id broker.RequestID) (none E, err error) {
+	all, err := h.EventsIn[E](id)
 	if len(all) == 0 {
 		return none, err
 	}
@@ -74,7 +74,7 @@ func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error)
 
 // EventsIn returns a request's events of type E. It never finds host reports. If the request ended more than an hour
 // ago, events that have been archived may be missing from the result.
-func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err error) {
+func (h *History) EventsIn[E event.Event](id broker.RequestID) (all []E, err error) {
 	var candidates []uint64
 	h.mu.RLock()
 	if n, known := h.derived.Index.numbers[string(id)]; known {

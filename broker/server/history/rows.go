@@ -139,7 +139,7 @@ func (h *History) countsForEver(report *event.HostReported, id broker.RequestID,
 	if _, known := h.Request(id); known {
 		return h.CountsFor(report, id), nil
 	}
-	opened, err := eventIn[*event.GrantOpened](h, id)
+	opened, err := h.eventIn[*event.GrantOpened](id)
 	if opened == nil || err != nil {
 		// The event that opened the grant was not found. If the request has been archived, that event may have been
 		// too. We then cannot check, and assume that the grant covers the host.

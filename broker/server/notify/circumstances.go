@@ -6,7 +6,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
-	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 )
 
@@ -34,7 +33,7 @@ func (q *queue) withCircumstances(m message) message {
 		return m
 	}
 
-	events, _ := history.EventsIn[event.Event](q.History, m.Request)
+	events, _ := q.History.EventsIn[event.Event](m.Request)
 	for _, e := range events {
 		switch e := e.(type) {
 		case *event.RequestFiled:

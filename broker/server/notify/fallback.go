@@ -10,7 +10,6 @@ import (
 	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
-	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 )
 
@@ -85,7 +84,7 @@ func (q *queue) pendingWithFallback(doc *policy.Document) map[broker.RequestID]m
 // them to decide it. It skips users who have already decided. It also skips users for whom nothing changes, because
 // they could already approve for every part of the quorum.
 func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback policy.Fallback) []message {
-	decisions, _ := history.EventsIn[*event.DecisionFiled](q.History, filed.Request)
+	decisions, _ := q.History.EventsIn[*event.DecisionFiled](filed.Request)
 	var standIns []policy.Name
 	for _, p := range doc.Members(fallback.From) {
 		isNew := func(part policy.Part) bool { return !doc.Approves(p, filed.Role, part, fallback.After-1) }

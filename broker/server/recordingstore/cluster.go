@@ -61,7 +61,7 @@ func (c *Cluster) Put(ctx context.Context, piece Verified) error {
 
 // Recordings returns one page of the recordings that any broker has.
 func (c *Cluster) Recordings(ctx context.Context, q api.RecordingQuery) (api.Recordings, error) {
-	pages, unanswered, err := askAll(ctx, c, func() (api.Recordings, error) { return c.Store.Recordings(q) },
+	pages, unanswered, err := c.askAll(ctx, func() (api.Recordings, error) { return c.Store.Recordings(q) },
 		func(ctx context.Context, to policy.Broker) (api.Recordings, error) {
 			return c.Peers.Recordings(ctx, to, q)
 		})
@@ -80,7 +80,7 @@ func (c *Cluster) Recordings(ctx context.Context, q api.RecordingQuery) (api.Rec
 
 // Chunks returns one page of a recording's chunks from all brokers, and stores those that this broker lacks.
 func (c *Cluster) Chunks(ctx context.Context, r api.Recording, after api.ChunkKey) (api.ChunkPage, error) {
-	pages, unanswered, err := askAll(ctx, c, func() (api.ChunkPage, error) { return c.Store.Chunks(r, after) },
+	pages, unanswered, err := c.askAll(ctx, func() (api.ChunkPage, error) { return c.Store.Chunks(r, after) },
 		func(ctx context.Context, to policy.Broker) (api.ChunkPage, error) {
 			return c.Peers.Chunks(ctx, to, r, after)
 		})
@@ -105,7 +105,7 @@ func (c *Cluster) Chunks(ctx context.Context, r api.Recording, after api.ChunkKe
 
 // askAll runs a query on all brokers, calling here() for this broker and there() for each other one. It returns a page
 // of results from each broker that answered, and the names of those that did not. It fails if none answered.
-func askAll[P api.Recordings | api.ChunkPage](ctx context.Context, c *Cluster, here func() (P, error),
+func (c *Cluster) askAll[P api.Recordings | api.ChunkPage](ctx context.Context, here func() (P, error),
 	there func(context.Context, policy.Broker) (P, error)) (pages []P, unanswered []statement.BrokerName, err error) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()

@@ -196,7 +196,7 @@ func (r *ArchiveRun) drop(ctx context.Context) error {
 // isFiled reports whether the brokers already have the signed message that lets them delete the events of period p. If
 // so, the user does not have to sign it again.
 func (r *ArchiveRun) isFiled(ctx context.Context, p archive.Period) (bool, error) {
-	shown, err := cli.Read(ctx, r.Connection, (*api.Client).Archived)
+	shown, err := r.Connection.Read(ctx, (*api.Client).Archived)
 	if err != nil || shown.Newest == nil {
 		return false, err
 	}

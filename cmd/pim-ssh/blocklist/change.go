@@ -89,7 +89,7 @@ func (typed Change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 	}
 
 	if typed.Lift {
-		blocked, err := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+		blocked, err := c.Read(ctx, (*api.Client).BlockedSubjects)
 		return hasKeys, slices.ContainsFunc(blocked, func(b api.BlockedSubject) bool { return b.Of == typed.User() }), err
 	}
 	_, noSubjects := listedSubjects(typed.Revisions, typed.User(), "")

@@ -275,5 +275,5 @@ func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, 
 
 // BlockedKeys returns the blocked keys that the user may see.
 func BlockedKeys(ctx context.Context, c *cli.Connection) ([]broker.BlockedKey, error) {
-	return cli.Read(ctx, c, (*api.Client).BlockedKeys)
+	return c.Read(ctx, (*api.Client).BlockedKeys)
 }

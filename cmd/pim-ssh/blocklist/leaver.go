@@ -144,7 +144,7 @@ func WarnOfSpared(c *cli.Connection, spared []Leaver) {
 func planBlocks(ctx context.Context, c *cli.Connection, leavers []Leaver) (due, spared []Leaver) {
 	// If these calls fail, nothing counts as blocked.
 	keys, _ := BlockedKeys(ctx, c)
-	subjects, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+	subjects, _ := c.Read(ctx, (*api.Client).BlockedSubjects)
 	blocked := Blocks{keys, subjects}
 
 	doc := c.Policy()

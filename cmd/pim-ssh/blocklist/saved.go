@@ -136,10 +136,10 @@ func Save(ctx context.Context, c *cli.Connection) {
 // Lost stores the current blocks on this computer, and returns those that it knew before a restore and the brokers lack.
 func Lost(ctx context.Context, c *cli.Connection) (Blocks, error) {
 	keys, keysErr := BlockedKeys(ctx, c)
-	subjects, subjectsErr := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+	subjects, subjectsErr := c.Read(ctx, (*api.Client).BlockedSubjects)
 	// Find out the brokers' epoch, a number that changes with each restore from backup. The response to a host search
 	// includes it; the hosts themselves are not needed.
-	search, searchErr := cli.Read(ctx, c, func(brokers *api.Client, ctx context.Context) (api.HostMatches, error) {
+	search, searchErr := c.Read(ctx, func(brokers *api.Client, ctx context.Context) (api.HostMatches, error) {
 		return brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()})
 	})
 	if err := cmp.Or(keysErr, subjectsErr, searchErr); err != nil {

@@ -163,7 +163,7 @@ func listedSubjects(revisions []*policy.Document, of statement.Person, only stri
 }
 
 func subjectsToUnblock(ctx context.Context, c *cli.Connection, of statement.Person, only string) ([]api.SeenSubject, error) {
-	blocked, err := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+	blocked, err := c.Read(ctx, (*api.Client).BlockedSubjects)
 	if err != nil {
 		return nil, err
 	}

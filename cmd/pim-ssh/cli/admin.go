@@ -28,7 +28,7 @@ func (c *Connection) Update(ctx context.Context) error {
 	}
 	c.admin = adminWindows{}
 	if _, eligible := c.Policy().AdminRoleFor(c.Person(), statement.Operator, statement.Auditor); eligible {
-		me, err := Read(ctx, c, (*api.Client).Whoami)
+		me, err := c.Read(ctx, (*api.Client).Whoami)
 		c.admin = adminWindows{until: me.AdminUntil, unread: err}
 	}
 	return nil

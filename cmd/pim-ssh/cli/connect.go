@@ -71,7 +71,7 @@ func (e *Env) Connected(run func(ctx context.Context, c *Connection, args []stri
 }
 
 // Read makes one API call as the user, such as (*api.Client).Whoami. The answer is unverified.
-func Read[T any](ctx context.Context, c *Connection, call func(*api.Client, context.Context) (T, error)) (none T, _ error) {
+func (c *Connection) Read[T any](ctx context.Context, call func(*api.Client, context.Context) (T, error)) (none T, _ error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return none, err

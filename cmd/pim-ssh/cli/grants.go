@@ -14,7 +14,7 @@ import (
 // UnverifiedGrants returns the active and scheduled grants that the brokers show to the user. Their signatures are not
 // checked, so use the result only for warnings.
 func (c *Connection) UnverifiedGrants(ctx context.Context) ([]api.GrantView, error) {
-	return Read(ctx, c, (*api.Client).Grants)
+	return c.Read(ctx, (*api.Client).Grants)
 }
 
 // SeesEverything reports whether brokers show this user every grant, block and policy proposal. That is true for

@@ -26,7 +26,7 @@ func All(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 
 func grantsOf(ctx context.Context, c *cli.Connection, list func(*api.Client, context.Context) ([]api.GrantView, error),
 	wanted func(statement.Person) bool) ([]client.Request, error) {
-	views, err := cli.Read(ctx, c, list)
+	views, err := c.Read(ctx, list)
 	var found []client.Request
 	for _, view := range views {
 		if !wanted(view.Person) {
@@ -80,7 +80,7 @@ func CheckUsable(c *cli.Connection, r client.Request) error {
 // FindPending returns one of the user's pending requests for which fits returns true, or nil. It skips requests whose
 // grant could not be used on this computer.
 func FindPending(ctx context.Context, c *cli.Connection, fits func(client.Request) bool) (*client.Request, error) {
-	views, err := cli.Read(ctx, c, (*api.Client).OwnRequests)
+	views, err := c.Read(ctx, (*api.Client).OwnRequests)
 	for _, view := range views {
 		r, err := c.VerifyView(view)
 		if err == nil && c.Owns(r) && c.CanCertify(r) && r.State(c.Clock()) == api.Pending && r.Invalid == nil && fits(r) {

@@ -114,7 +114,7 @@ func singleSessions(ctx context.Context, c *cli.Connection) (all []BreakglassSes
 		return nil, 0, nil
 	}
 
-	views, err := cli.Read(ctx, c, (*api.Client).Entries)
+	views, err := c.Read(ctx, (*api.Client).Entries)
 	if err != nil || len(views) == 0 {
 		return nil, 0, err
 	}

@@ -273,7 +273,7 @@ func PrintPrivileges(ctx context.Context, c *cli.Connection, name statement.Host
 	}
 
 	if c.JSON() {
-		if err := term.JSONLines(c.Term, found.privileges); err != nil {
+		if err := c.Term.JSONLines(found.privileges); err != nil {
 			return err
 		}
 	} else {

@@ -59,6 +59,6 @@ func (ch change) checkMFA(doc *policy.Document, factor policy.FactorKind) error 
 // identifies the current policy revision, and the command also works if a later revision adds the user. Unlike a join
 // code, it only lets its holder read the policy.
 func loginCommand(ctx context.Context, c *cli.Connection) (string, error) {
-	address, err := cli.Read(ctx, c, (*api.Client).ReadyAddress)
+	address, err := c.Read(ctx, (*api.Client).ReadyAddress)
 	return "pim-ssh login " + text.ShellWord(c.Chain().Ref().Hash.String()+"@"+address), err
 }

@@ -124,7 +124,7 @@ func (inv *invitation) open(ctx context.Context, factor policy.FactorKind, purpo
 		return err
 	}
 
-	address, err := cli.Read(ctx, inv.c, (*api.Client).ReadyAddress)
+	address, err := inv.c.Read(ctx, (*api.Client).ReadyAddress)
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func checkStillWaits(ctx context.Context, c *cli.Connection, r Revision) error {
 // checkNoSignerIsBlocked refuses a revision if one of the keys that signed it has since been blocked, because a thief
 // may have proposed it.
 func checkNoSignerIsBlocked(ctx context.Context, c *cli.Connection, p *client.Proposal) error {
-	blocked, err := cli.Read(ctx, c, (*api.Client).BlockedKeys)
+	blocked, err := c.Read(ctx, (*api.Client).BlockedKeys)
 	for _, b := range blocked {
 		if slices.Contains(p.Keys, b.Key) {
 			return cli.Denied(DeclineHint, "key %s of %s signed the proposed revision %d, and has since been blocked", b.Key.Fingerprint(), b.Of, p.Next.Revision)

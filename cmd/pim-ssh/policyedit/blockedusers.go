@@ -23,7 +23,7 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 	if c == nil {
 		return nil
 	}
-	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys) // a failure only costs these warnings
+	blocked, _ := c.Read(ctx, (*api.Client).BlockedKeys) // a failure only costs these warnings
 
 	isBlocked := map[statement.Key]bool{}
 	newest := map[statement.Person]broker.BlockedKey{}

@@ -29,7 +29,7 @@ func (j joined) readEffects(ctx context.Context, r *Revision) {
 // Brokers can omit a grant or request, but cannot forge one.
 func affectedAccess(ctx context.Context, c *cli.Connection, r Revision) (lines []string) {
 	grants, grantsErr := c.UnverifiedGrants(ctx)
-	requests, requestsErr := cli.Read(ctx, c, (*api.Client).Requests)
+	requests, requestsErr := c.Read(ctx, (*api.Client).Requests)
 	if err := cmp.Or(grantsErr, requestsErr); err != nil { // Report the error as a note, because stewards must be able to sign anyway.
 		return []string{"cannot show which grants end: " + err.Error()}
 	}

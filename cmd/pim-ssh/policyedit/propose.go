@@ -144,7 +144,7 @@ func Submit(ctx context.Context, c *cli.Connection, base policy.Chain, file poli
 	}
 	// Refuse before signing, because a steward who has signed a revision must not sign another with its number.
 	if need.Threshold > 1 || need.Needed > 0 {
-		if shown, err := cli.Read(ctx, c, (*api.Client).Proposals); err == nil && shown.Rules < feature.Proposals {
+		if shown, err := c.Read(ctx, (*api.Client).Proposals); err == nil && shown.Rules < feature.Proposals {
 			return Revision{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.Proposals)
 		}
 	}

@@ -97,7 +97,7 @@ func (j joined) warnOfUnseenRevision(ctx context.Context, r Revision) {
 		silent = lists.SortedKeys(known)
 		which = "hosts that this computer knows"
 	} else if j.c.Oversees() {
-		cluster, _ := cli.Read(ctx, j.c, (*api.Client).Cluster) // checkReadable reports a failure
+		cluster, _ := j.c.Read(ctx, (*api.Client).Cluster) // checkReadable reports a failure
 		silent = hostview.SilentSinceRestore(ctx, j.c, cluster)
 	}
 	if j.online && len(silent) == 0 {

@@ -28,7 +28,7 @@ func wholeDays(term statement.Seconds) statement.Seconds {
 
 // currentTerm returns the current revision's validity period, if the brokers report when they received it.
 func currentTerm(ctx context.Context, c *cli.Connection) (term statement.Seconds, known bool) {
-	shown, err := cli.Read(ctx, c, (*api.Client).Proposals)
+	shown, err := c.Read(ctx, (*api.Client).Proposals)
 	doc := c.Policy()
 	if err != nil || shown.Current == nil || shown.Current.Revision != doc.Revision {
 		return 0, false

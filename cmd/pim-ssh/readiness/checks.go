@@ -96,7 +96,7 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 			run("pim-ssh cluster add" + strings.Repeat(" CODE", more))
 	}
 
-	shown, err := cli.Read(ctx, c, (*api.Client).ClusterWithLinks)
+	shown, err := c.Read(ctx, (*api.Client).ClusterWithLinks)
 	if err != nil {
 		return unchecked(err)
 	}
@@ -307,7 +307,7 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 }
 
 func checkRules(ctx context.Context, c *cli.Connection) Result {
-	shown, err := cli.Read(ctx, c, (*api.Client).Cluster)
+	shown, err := c.Read(ctx, (*api.Client).Cluster)
 	if err != nil {
 		return unchecked(err)
 	}

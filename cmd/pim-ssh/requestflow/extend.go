@@ -102,7 +102,7 @@ func (s *submission) warnOfRunningGrant(ctx context.Context, c *cli.Connection) 
 		return
 	}
 	// The grants come newest first. Ignore the error, because they are needed only for a warning.
-	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants)
+	own, _ := c.Read(ctx, (*api.Client).OwnGrants)
 	for _, g := range own {
 		body := summary.Body[statement.Request](g.Dossier.Request)
 		isRunning := (g.Phase == broker.PhaseActive && !body.IsCommand()) || body.Extends != ""

@@ -31,7 +31,7 @@ type PastRequests struct {
 // ReadPast fetches the user's past requests, and verifies each in the same way as a current request. It cannot verify
 // that the list is complete.
 func ReadPast(ctx context.Context, c *cli.Connection) (PastRequests, error) {
-	shown, err := cli.Read(ctx, c, func(brokers *api.Client, ctx context.Context) (summary.PastRequests, error) {
+	shown, err := c.Read(ctx, func(brokers *api.Client, ctx context.Context) (summary.PastRequests, error) {
 		return auditquery.PastRequests(ctx, brokers)
 	})
 	p := PastRequests{whyRevoked: map[broker.RequestID]string{}}

@@ -354,7 +354,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 
 // renewalItems returns users' requests to the stewards to extend their eligibility.
 func renewalItems(ctx context.Context, c *cli.Connection) ([]InboxItem, error) {
-	renewals, err := cli.Read(ctx, c, (*api.Client).Renewals)
+	renewals, err := c.Read(ctx, (*api.Client).Renewals)
 	var items []InboxItem
 	for _, r := range renewals {
 		items = append(items, InboxItem{

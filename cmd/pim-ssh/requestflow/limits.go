@@ -166,7 +166,7 @@ func checkBudget(ctx context.Context, c *cli.Connection, body Draft) error {
 
 // BudgetOf returns the user's time budget for a role and how much is used, or nil if the role has no budget.
 func BudgetOf(ctx context.Context, c *cli.Connection, role statement.RoleName) (*api.BudgetView, error) {
-	views, err := cli.Read(ctx, c, (*api.Client).RolesWithoutHosts)
+	views, err := c.Read(ctx, (*api.Client).RolesWithoutHosts)
 	for _, view := range views {
 		if view.Role == role {
 			return view.Budget, err

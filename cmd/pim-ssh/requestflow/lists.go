@@ -35,7 +35,7 @@ func DecidableSummaries(ctx context.Context, c *cli.Connection) (SummaryList, er
 
 // Decidable returns the requests that the user can decide now, and how many failed verification.
 func Decidable(ctx context.Context, c *cli.Connection) (waiting []client.Request, skipped int, err error) {
-	views, err := cli.Read(ctx, c, (*api.Client).Inbox)
+	views, err := c.Read(ctx, (*api.Client).Inbox)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -88,7 +88,7 @@ func readOpenGrants(ctx context.Context, c *cli.Connection, wanted func(api.Gran
 // OwnRecent returns the user's open and recently ended requests, and how many failed verification. For older requests, see
 // ReadPast.
 func OwnRecent(ctx context.Context, c *cli.Connection) (own Related, skipped int, err error) {
-	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
+	views, err := c.Read(ctx, (*api.Client).AllOwnRequests)
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
 	verified := verifiedRequests(ctx, c, views)
 	return Related(verified).where(c.Owns), len(views) - len(verified), err
@@ -115,7 +115,7 @@ func verifiedRequests(ctx context.Context, c *cli.Connection, views []api.Reques
 
 // AllVisible returns the verified requests that the user may see.
 func AllVisible(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	views, err := cli.Read(ctx, c, (*api.Client).AllRequests)
+	views, err := c.Read(ctx, (*api.Client).AllRequests)
 	return verifiedRequests(ctx, c, views), err
 }
 

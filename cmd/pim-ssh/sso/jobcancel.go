@@ -63,7 +63,7 @@ func listRequests(ctx context.Context, c *cli.Connection) ([]api.RequestView, er
 	if err := c.Update(ctx); err != nil { // the policy may have changed during the job
 		return nil, err
 	}
-	return cli.Read(ctx, c, (*api.Client).AllOwnRequests)
+	return c.Read(ctx, (*api.Client).AllOwnRequests)
 }
 
 func cancelRequest(ctx context.Context, c *cli.Connection, view api.RequestView) error {

@@ -146,7 +146,7 @@ func (t *Terminal) JSON(v any) error {
 }
 
 // JSONLines writes each item to stdout as one line of JSON.
-func JSONLines[T any](t *Terminal, items []T) error {
+func (t *Terminal) JSONLines[T any](items []T) error {
 	for _, item := range items {
 		if err := t.JSON(item); err != nil {
 			return err

@@ -25,7 +25,7 @@ func StatusOf(person statement.Person, known api.Whoami) *StatusJSON {
 
 // ReadStatus fetches the user's TOTP status from the brokers.
 func ReadStatus(ctx context.Context, c *cli.Connection) (*StatusJSON, error) {
-	known, err := cli.Read(ctx, c, (*api.Client).Whoami)
+	known, err := c.Read(ctx, (*api.Client).Whoami)
 	return StatusOf(c.Person(), known), err
 }
 

@@ -69,7 +69,7 @@ func (a Admins) Names() string { return strings.Join(a.Who, ", ") }
 func PrintAdmins(c *cli.Connection) error {
 	all := PermanentAdmins(c.Policy())
 	if c.JSON() {
-		return term.JSONLines(c.Term, all)
+		return c.Term.JSONLines(all)
 	}
 	rows := make([][]term.Cell, len(all))
 	for i, a := range all {

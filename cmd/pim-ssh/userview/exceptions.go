@@ -45,7 +45,7 @@ func PrintExceptions(c *cli.Connection) error {
 		all = append(all, exceptions(doc, name, c.Clock())...)
 	}
 	if c.JSON() {
-		return term.JSONLines(c.Term, all)
+		return c.Term.JSONLines(all)
 	}
 	if len(all) == 0 {
 		c.Term.Info("none: every role in policy revision %d requires approval", c.Chain().Ref().Revision)

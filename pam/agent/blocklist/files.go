@@ -144,7 +144,7 @@ func (l *List) Sync(doc *policy.Document) {
 			wasChanged, err = l.syncFile(f)
 			l.markRunListCurrent(err == nil)
 		} else {
-			wasChanged, err = storage.Wait(&l.disk, func() (bool, error) { return l.syncFile(f) })
+			wasChanged, err = l.disk.Wait(func() (bool, error) { return l.syncFile(f) })
 		}
 		hadGap = hadGap && (wasChanged || hadFailed)
 		f.failed = err != nil

@@ -5,8 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"time"
-
-	"pim-ssh/pam/storage"
 )
 
 // enforcingPatience is how long IsEnforcing waits for a hung disk, and so delays an answer to sshd or sudo. Only the
@@ -15,7 +13,7 @@ const enforcingPatience = 250 * time.Millisecond
 
 // IsEnforcing reports whether this host enforces. It reads the disk each time, and uses the last result if that hangs.
 func (l *Ledger) IsEnforcing() bool {
-	enforcing, err := storage.Wait(&l.enforcingDisk, func() (bool, error) { return l.readEnforcing(), nil })
+	enforcing, err := l.enforcingDisk.Wait(func() (bool, error) { return l.readEnforcing(), nil })
 	if err != nil {
 		return l.wasEnforcing.Load()
 	}

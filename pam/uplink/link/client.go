@@ -45,7 +45,7 @@ func (u Uplink) Open(ctx context.Context, route Route, identity crypto.Signer) (
 	}
 
 	c := &Client{uplink: u, brokers: len(route.Brokers), opened: opened, signed: make(chan struct{})}
-	if err := decodeDone(opened, maxShort, localTimeout, &c.session); err != nil {
+	if err := opened.decodeDone(maxShort, localTimeout, &c.session); err != nil {
 		opened.close()
 		return nil, err
 	}
@@ -68,12 +68,12 @@ func (c *Client) Close() {
 // Submit submits a signed message, and returns its index in the audit log. It is idempotent, so retry after an
 // Unavailable error, whose outcome is unknown.
 func (c *Client) Submit(ctx context.Context, p statement.Proof) (uint64, error) {
-	return callFor[uint64](ctx, c, Call{Op: OpSubmit, Statement: p}, maxShort)
+	return c.callFor[uint64](ctx, Call{Op: OpSubmit, Statement: p}, maxShort)
 }
 
 // PutChunk sends the JSON of a recording chunk to the brokers. It is idempotent.
 func (c *Client) PutChunk(ctx context.Context, piece []byte) error {
-	_, err := callFor[struct{}](ctx, c, Call{Op: OpPutChunk, Piece: piece}, maxShort)
+	_, err := c.callFor[struct{}](ctx, Call{Op: OpPutChunk, Piece: piece}, maxShort)
 	return err
 }
 
@@ -113,7 +113,7 @@ func (r *revisions) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 // Policies returns the policy revisions after the given one, in order. A revision may be encoded as a delta from its
 // predecessor (see policy.Chain.Packed).
 func (c *Client) Policies(ctx context.Context, after uint64) ([]statement.Proof, error) {
-	return callFor[revisions](ctx, c, Call{Op: OpPolicies, After: &after}, maxPolicies)
+	return c.callFor[revisions](ctx, Call{Op: OpPolicies, After: &after}, maxPolicies)
 }
 
 // UnverifiedPolicies is like Policies, but asks the server at each broker's address without verifying its key. It is
@@ -137,7 +137,7 @@ func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func
 // ClaimIdentity asks all brokers whether a machine is already connected with this host's identity, and makes them close
 // that machine's stream. It returns an error if no broker answers.
 func (c *Client) ClaimIdentity(ctx context.Context) (inUse bool, err error) {
-	return callFor[bool](ctx, c, Call{Op: OpClaimIdentity}, maxShort)
+	return c.callFor[bool](ctx, Call{Op: OpClaimIdentity}, maxShort)
 }
 
 // AuditLog reads checkpoints and hashes of a broker's audit log.
@@ -149,12 +149,12 @@ func (c *Client) AuditLogOnce(ctx context.Context) logtree.Source {
 }
 
 func (c *Client) auditLog(ctx context.Context, op Op) logtree.Source {
-	return func(path string) ([]byte, error) { return callFor[[]byte](ctx, c, Call{Op: op, Path: path}, maxTile) }
+	return func(path string) ([]byte, error) { return c.callFor[[]byte](ctx, Call{Op: op, Path: path}, maxTile) }
 }
 
 // Health returns nil if a broker is ready.
 func (c *Client) Health(ctx context.Context) error {
-	_, err := callFor[struct{}](ctx, c, Call{Op: OpHealth}, maxShort)
+	_, err := c.callFor[struct{}](ctx, Call{Op: OpHealth}, maxShort)
 	return err
 }
 
@@ -169,17 +169,17 @@ func (c *Client) dial(ctx context.Context, call Call) (*conn, error) {
 }
 
 // callFor makes a call that has one result of at most limit bytes.
-func callFor[Result any](ctx context.Context, c *Client, call Call, limit int) (result Result, err error) {
+func (c *Client) callFor[Result any](ctx context.Context, call Call, limit int) (result Result, err error) {
 	conn, err := c.dial(ctx, call)
 	if err != nil {
 		return result, err
 	}
 	defer conn.close()
-	err = decodeDone(conn, limit, callTimeout, &result)
+	err = conn.decodeDone(limit, callTimeout, &result)
 	return result, err
 }
 
-func decodeDone[Result any](c *conn, limit int, timeout time.Duration, into *Result) error {
+func (c *conn) decodeDone[Result any](limit int, timeout time.Duration, into *Result) error {
 	body, err := c.expect(KindDone, limit, timeout)
 	if err != nil {
 		return err

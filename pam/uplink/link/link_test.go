@@ -69,7 +69,7 @@ func TestBrokenUplinkIsReportedAsUnavailableNotAsRefusal(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				conn := pipe(t, c.peer)
 				var index uint64
-				err := decodeDone(conn, maxShort, callTimeout, &index)
+				err := conn.decodeDone(maxShort, callTimeout, &index)
 				if !errors.Is(err, ErrDown) || broker.KindOf(err) != broker.Unavailable || !strings.Contains(err.Error(), c.says) {
 					t.Errorf("got %v, want %q", err, c.says)
 				}
@@ -172,7 +172,7 @@ func FuzzUplink(f *testing.F) {
 	f.Add("I\xff\xff\xff\xff")
 	f.Fuzz(func(t *testing.T, data string) {
 		var proofs []statement.Proof
-		errs := []error{decodeDone(pipe(t, sends(data)), maxPolicies, callTimeout, &proofs)}
+		errs := []error{pipe(t, sends(data)).decodeDone(maxPolicies, callTimeout, &proofs)}
 		for s := (&Stream{conn: pipe(t, sends(data))}); ; {
 			if _, err := s.Next(); err != nil && !errors.As(err, new(*watch.BadFrame)) {
 				errs = append(errs, err)

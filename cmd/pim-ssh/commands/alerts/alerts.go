@@ -77,7 +77,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least, only string
 		return cli.Missing("pim-ssh alerts --all", "no open alert has the id or rule %s", only)
 	}
 	if err != nil || c.JSON() {
-		return cmp.Or(err, term.JSONLines(c.Term, alerts))
+		return cmp.Or(err, c.Term.JSONLines(alerts))
 	}
 
 	if c.Term.ShortResults() && !all && only == "" && len(alerts) > 1 {

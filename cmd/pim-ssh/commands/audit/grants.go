@@ -13,7 +13,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
@@ -62,7 +61,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			case format == "csv":
 				err = auditlog.WriteGrantsCSV(&env.Results, answer)
 			case isJSON:
-				err = cmp.Or(term.JSONLines(env.Term, auditlog.Rows(answer)), last.Print(env, answer.Verdict, answer.Unenforced...))
+				err = cmp.Or(env.Term.JSONLines(auditlog.Rows(answer)), last.Print(env, answer.Verdict, answer.Unenforced...))
 			default:
 				printGrants(env, answer.Grants, all)
 			}

@@ -7,7 +7,6 @@ import (
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func listAll(ctx context.Context, c *cli.Connection) error {
@@ -29,7 +28,7 @@ func listKeys(ctx context.Context, c *cli.Connection) error {
 		c.Term.Info("none of your keys is blocked")
 	}
 	if c.JSON() {
-		return term.JSONLines(c.Term, blocked)
+		return c.Term.JSONLines(blocked)
 	}
 	for _, b := range blocked {
 		c.Term.Result("%s of %s, by %s at %s: %s", b.Key.Fingerprint(), b.Of, b.By, c.Instant(b.At), b.Why)
@@ -38,7 +37,7 @@ func listKeys(ctx context.Context, c *cli.Connection) error {
 }
 
 func listSubjects(ctx context.Context, c *cli.Connection) error {
-	blocked, err := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+	blocked, err := c.Read(ctx, (*api.Client).BlockedSubjects)
 	if err != nil {
 		return err
 	}
@@ -46,7 +45,7 @@ func listSubjects(ctx context.Context, c *cli.Connection) error {
 		c.Term.Info("no SSO identity is blocked")
 	}
 	if c.JSON() {
-		return term.JSONLines(c.Term, blocked)
+		return c.Term.JSONLines(blocked)
 	}
 	for _, b := range blocked {
 		c.Term.Result("%s, by %s at %s: %s", summary.SubjectText(b.Of, b.Issuer, b.Subject), b.By, c.Instant(b.At), b.Why)

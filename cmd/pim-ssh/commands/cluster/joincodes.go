@@ -194,7 +194,7 @@ func (flags changeFlags) membership() api.Membership {
 }
 
 func brokerViews(ctx context.Context, c *cli.Connection) (map[statement.BrokerName]api.BrokerView, error) {
-	shown, err := cli.Read(ctx, c, (*api.Client).Cluster)
+	shown, err := c.Read(ctx, (*api.Client).Cluster)
 	views := map[statement.BrokerName]api.BrokerView{}
 	for _, view := range shown.Brokers {
 		views[view.Name] = view

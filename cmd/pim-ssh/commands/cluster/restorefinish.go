@@ -28,7 +28,7 @@ func finishRestore(ctx context.Context, env *cli.Env, yes bool) error {
 	if err != nil {
 		return err
 	}
-	listed, err := cli.Read(ctx, c, (*api.Client).Hosts)
+	listed, err := c.Read(ctx, (*api.Client).Hosts)
 	if err != nil {
 		return err
 	}

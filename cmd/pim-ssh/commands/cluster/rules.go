@@ -58,7 +58,7 @@ func raiseRules(ctx context.Context, env *cli.Env, target int, flags changeFlags
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
 	}
-	shown, err := cli.Read(ctx, c, (*api.Client).Cluster)
+	shown, err := c.Read(ctx, (*api.Client).Cluster)
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func submitRaises(ctx context.Context, c *cli.Connection, rules, target int, why
 			continue
 		}
 		// Another operator may have taken this step, or only the answer was lost.
-		shown, err := cli.Read(ctx, c, (*api.Client).Cluster)
+		shown, err := c.Read(ctx, (*api.Client).Cluster)
 		if err != nil || shown.Rules <= rules {
 			return rules, index, refusal
 		}

@@ -54,7 +54,7 @@ func readCluster(ctx context.Context, env *cli.Env) (api.Cluster, error) {
 	if err != nil {
 		return api.Cluster{}, err
 	}
-	return cli.Read(ctx, c, (*api.Client).ClusterWithLinks)
+	return c.Read(ctx, (*api.Client).ClusterWithLinks)
 }
 
 func printCluster(env *cli.Env, shown api.Cluster) error {

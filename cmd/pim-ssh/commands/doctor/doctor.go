@@ -12,7 +12,6 @@ import (
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/readiness"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // oldestSupportedRules is the rules version of the previous release, on which a cluster stays while it may be rolled back.
@@ -31,11 +30,11 @@ func Command(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh doctor",
 		Args:    cli.NoArgs("pim-ssh doctor"),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
-			cluster, err := cli.Read(ctx, c, (*api.Client).Cluster)
+			cluster, err := c.Read(ctx, (*api.Client).Cluster)
 			broken := checkWorking(c, cluster, err)
 			results := append(readiness.FindForks(ctx, c, cluster), readiness.RunChecks(ctx, c)...)
 			if env.JSON() {
-				return cmp.Or(term.JSONLines(env.Term, results), broken)
+				return cmp.Or(env.Term.JSONLines(results), broken)
 			}
 			readiness.PrintResults(c, results, broken == nil)
 			return broken

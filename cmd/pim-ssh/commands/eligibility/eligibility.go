@@ -71,7 +71,7 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 	}
 
 	if c.JSON() {
-		return term.JSONLines(c.Term, all)
+		return c.Term.JSONLines(all)
 	}
 	if len(all) == 0 {
 		if !incomplete {

@@ -165,7 +165,7 @@ func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName,
 	if err != nil {
 		return invite.Line{}, err
 	}
-	address, err := cli.Read(ctx, c, (*api.Client).ReadyAddress)
+	address, err := c.Read(ctx, (*api.Client).ReadyAddress)
 	if err != nil {
 		return invite.Line{}, err
 	}

@@ -130,7 +130,7 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	}
 
 	if c.JSON() {
-		return term.JSONLines(c.Term, shown)
+		return c.Term.JSONLines(shown)
 	}
 	if len(shown) > 0 {
 		printTable(c, shown)

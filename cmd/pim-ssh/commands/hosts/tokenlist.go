@@ -59,7 +59,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 
 	// Fetch the blocked keys, to detect existing token files that were signed with one and so no longer work. That
 	// check is optional, so ignore the error.
-	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys)
+	blocked, _ := c.Read(ctx, (*api.Client).BlockedKeys)
 	removed := env.RemovedHosts()
 	var needed []statement.HostToken
 	var otherLabels []statement.HostName

@@ -80,7 +80,7 @@ func tapOf(r *http.Request) client.Tap {
 }
 
 func (s *server) draftSession(_ http.ResponseWriter, r *http.Request) (reply, error) {
-	if person, known := readCookie(s, r, personCookie); known {
+	if person, known := s.readCookie(r, personCookie); known {
 		d, err := s.chain.client(person).DraftSession(statement.MaxSession)
 		if err != nil {
 			return reply{}, err
@@ -114,7 +114,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 		return reply{}, err
 	}
 	s.log.Info("user logged in", "person", person, "from", r.RemoteAddr)
-	return reply{Reload: true}, errors.Join(s.remember(w, person), writeCookie(s, w, sessionCookie, signed, statement.MaxSession))
+	return reply{Reload: true}, errors.Join(s.remember(w, person), s.writeCookie(w, sessionCookie, signed, statement.MaxSession))
 }
 
 // whoTapped returns the user whose passkey made the signature in tap. It first tries the user whom we expected,
@@ -162,7 +162,7 @@ func (s *server) resume(ctx context.Context, signed session) (*cli.Connection, e
 // signedIn returns a connection for the logged-in user, and holds a slot in s.readers until release is called. It
 // returns errSignedOut if there is no session that the brokers accept.
 func (s *server) signedIn(r *http.Request) (c *cli.Connection, release func(), err error) {
-	signed, ok := readCookie(s, r, sessionCookie)
+	signed, ok := s.readCookie(r, sessionCookie)
 	if !ok {
 		return nil, nil, errSignedOut
 	}
@@ -183,7 +183,7 @@ func (s *server) signedIn(r *http.Request) (c *cli.Connection, release func(), e
 }
 
 func (s *server) remember(w http.ResponseWriter, person statement.Person) error {
-	return writeCookie(s, w, personCookie, person, personCookieLife)
+	return s.writeCookie(w, personCookie, person, personCookieLife)
 }
 
 func signOut(w http.ResponseWriter, r *http.Request) {
@@ -192,7 +192,7 @@ func signOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-func readCookie[T any](s *server, r *http.Request, name purpose[T]) (value T, ok bool) {
+func (s *server) readCookie[T any](r *http.Request, name purpose[T]) (value T, ok bool) {
 	cookie, err := r.Cookie(string(name))
 	if err != nil {
 		return value, false
@@ -200,7 +200,7 @@ func readCookie[T any](s *server, r *http.Request, name purpose[T]) (value T, ok
 	return name.open(s.sealer, cookie.Value)
 }
 
-func writeCookie[T any](s *server, w http.ResponseWriter, name purpose[T], value T, life statement.Seconds) error {
+func (s *server) writeCookie[T any](w http.ResponseWriter, name purpose[T], value T, life statement.Seconds) error {
 	sealed, err := name.seal(s.sealer, value)
 	if err == nil {
 		setCookie(w, string(name), sealed, life)

@@ -161,7 +161,7 @@ func printLog(c *cli.Connection) error {
 	}
 
 	if c.JSON() {
-		return term.JSONLines(c.Term, entries)
+		return c.Term.JSONLines(entries)
 	}
 	for _, entry := range entries {
 		title := fmt.Sprintf("revision %d", entry.Revision)

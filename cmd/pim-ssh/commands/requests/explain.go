@@ -245,7 +245,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who explai
 func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role statement.RoleName, where requestflow.RoleScope,
 	request string) {
 	// Ignore the error. The explanation then shows the role's rules without the user's grants.
-	views, _ := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
+	views, _ := c.Read(ctx, (*api.Client).AllOwnRequests)
 	var lines, next []string
 	uncovered := where.Names
 	for _, view := range views {
@@ -296,7 +296,7 @@ func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyf
 	}
 
 	// Ignore the error. The explanation then shows the role's rules without mentioning any block.
-	blocks, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
+	blocks, _ := c.Read(ctx, (*api.Client).BlockedSubjects)
 	for _, b := range blocks {
 		if b.Of == q.Person && (!isMachine || b.Subject == "") {
 			e.Problems = append(e.Problems, fmt.Sprintf("%s blocked %s (unverified)", b.By, summary.SubjectText(b.Of, b.Issuer, b.Subject)))

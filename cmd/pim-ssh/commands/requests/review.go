@@ -100,7 +100,7 @@ func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing e
 
 // openReviews returns the emergency grants that the user may review, for shell completion.
 func openReviews(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	open, err := cli.Read(ctx, c, (*api.Client).Reviews)
+	open, err := c.Read(ctx, (*api.Client).Reviews)
 	var found []client.Request
 	for _, one := range open {
 		if r, err := c.Find(ctx, string(one.Grant)); err == nil && fsm.MayReview(c.Policy(), one, c.Person()) {
@@ -135,7 +135,7 @@ func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem,
 }
 
 func reviewsNamed(ctx context.Context, c *cli.Connection, id string) ([]broker.GrantID, error) {
-	open, err := cli.Read(ctx, c, (*api.Client).Reviews)
+	open, err := c.Read(ctx, (*api.Client).Reviews)
 	if err != nil {
 		return nil, err
 	}

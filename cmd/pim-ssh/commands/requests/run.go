@@ -230,7 +230,7 @@ func (r *commandRun) request(ctx context.Context, role statement.RoleName) error
 		r.filed = *same
 		return nil
 	}
-	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
+	views, err := c.Read(ctx, (*api.Client).AllOwnRequests)
 	if err != nil {
 		return err
 	}

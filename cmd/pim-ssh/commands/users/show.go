@@ -39,7 +39,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 			}
 
 			if c.JSON() {
-				return term.JSONLines(c.Term, all)
+				return c.Term.JSONLines(all)
 			}
 			c.Term.WholeTable([]string{"USER", "GROUPS", "ELIGIBLE", "ALSO"}, rows)
 			return nil

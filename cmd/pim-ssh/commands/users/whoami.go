@@ -65,7 +65,7 @@ func WhoamiCommand(env *cli.Env) *cobra.Command {
 }
 
 func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
-	known, err := cli.Read(ctx, c, (*api.Client).Whoami)
+	known, err := c.Read(ctx, (*api.Client).Whoami)
 	if err != nil {
 		return err
 	}
