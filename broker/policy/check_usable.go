@@ -224,12 +224,7 @@ func (d *Document) countSecurityKeys(people []statement.Person) (n int) {
 
 // Dialable reports whether the address is a host name or an IP address with a port.
 func Dialable(address string) bool {
-	at := strings.LastIndexByte(address, ':')
-	if at < 0 {
-		return false
-	}
-	host := address[:at]
-	port := address[at+1:]
+	host, port, _ := strings.CutLast(address, ":")
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 ||
 		strconv.FormatUint(number, 10) != port {
 		return false

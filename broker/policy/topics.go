@@ -251,8 +251,8 @@ func (c Chain) AllAccountOwners(account statement.Account) []statement.Person {
 func (c Chain) lastOwners[T ~string](topic Topic) map[T]statement.Person {
 	owners := map[T]statement.Person{}
 	for _, line := range c.changes(0, topic) {
-		space := strings.LastIndexByte(line, ' ')
-		owners[T(line[:space])] = statement.Person(line[space+1:])
+		item, owner, _ := strings.CutLast(line, " ")
+		owners[T(item)] = statement.Person(owner)
 	}
 	return owners
 }

@@ -131,11 +131,11 @@ func checkBreakglassItem(item string, allowed []string) error {
 			return errors.New("expected a custodian's name and the key's fingerprint (SHA256:…)")
 		}
 	case ItemRecording:
-		end := strings.LastIndex(text, ": ")
-		if end < 1 {
+		path, hash, found := strings.CutLast(text, ": ")
+		if !found || path == "" {
 			return errors.New("expected a path and a hash")
 		}
-		_, err := ParseHash(text[end+2:])
+		_, err := ParseHash(hash)
 		return err
 	}
 	return nil

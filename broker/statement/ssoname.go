@@ -69,11 +69,8 @@ func (p Person) FromDirectory() bool { return strings.Contains(string(p), "@") }
 
 // CutIssuer splits zoe@corp into zoe and corp. The issuer of a name without @ is empty.
 func (p Person) CutIssuer() (name string, issuer IssuerName) {
-	at := strings.LastIndexByte(string(p), '@')
-	if at < 0 {
-		return string(p), ""
-	}
-	return string(p[:at]), IssuerName(p[at+1:])
+	name, after, _ := strings.CutLast(string(p), "@")
+	return name, IssuerName(after)
 }
 
 // ParseAnyPerson reads the name of a listed user, a workload identity or an SSO user.

@@ -97,11 +97,8 @@ func (p Privilege) IsKey(fingerprint string) bool {
 // KeyFile returns the path of the authorized_keys file that was passed to KeyPrivilege. It returns "" if the path was
 // cut off to fit the privilege into a report.
 func (p Privilege) KeyFile() string {
-	at := strings.LastIndex(p.Detail, inFile)
-	if at < 0 {
-		return ""
-	}
-	file, _, _ := strings.Cut(p.Detail[at+len(inFile):], "; ")
+	_, rest, _ := strings.CutLast(p.Detail, inFile)
+	file, _, _ := strings.Cut(rest, "; ")
 	return file
 }
 

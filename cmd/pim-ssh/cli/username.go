@@ -68,15 +68,15 @@ func SSOName(doc *policy.Document, typed string) string {
 	if !strings.Contains(typed, "@") {
 		typed = strings.ReplaceAll(typed, "＠", "@") // notifications use a full-width @ to avoid chat mentions
 	}
-	at := strings.LastIndexByte(typed, '@')
-	domain := statement.LowerASCII(typed[at+1:])
+	user, domain, _ := strings.CutLast(typed, "@")
+	domain = statement.LowerASCII(domain)
 	issuers := lists.Keep(Names(doc.Issuers), func(name string) bool {
 		return name == domain || strings.EqualFold(doc.Issuers[statement.IssuerName(name)].Domain, domain)
 	})
-	if at < 1 || domain == "" || len(issuers) != 1 {
+	if user == "" || domain == "" || len(issuers) != 1 {
 		return typed
 	}
-	return typed[:at+1] + issuers[0]
+	return user + "@" + issuers[0]
 }
 
 // UserNamed normalises a user name like TypedUser, and also accepts an SSO user's email address (see SSOName).

@@ -117,9 +117,9 @@ func readAccount(s *policy.SignIn, doc *policy.Document, claimed string, isOld b
 }
 
 func withoutDomain(name, domain string) string {
-	at := strings.LastIndexByte(name, '@')
-	if at >= 0 && domain != "" && statement.LowerASCII(name[at+1:]) == statement.LowerASCII(domain) {
-		return name[:at]
+	user, its, _ := strings.CutLast(name, "@")
+	if domain != "" && statement.LowerASCII(its) == statement.LowerASCII(domain) {
+		return user
 	}
 	return name
 }
