@@ -34,7 +34,8 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Tick", "Ne
 var dependencies = map[string]string{
 	"filippo.io/age":                         "encrypts backups and recordings; the format has been stable since 2021, and the age tool can decrypt it",
 	"github.com/anishathalye/porcupine":      "checks that the cluster's responses are linearizable; tests only",
-	"github.com/aws/smithy-go/aws-http-auth": "AWS's own signer for S3 requests; it has no dependencies, whereas an SDK adds over 20 000 lines",
+	"github.com/aws/smithy-go/aws-http-auth": "AWS's own signer for S3 requests; it has no dependencies, whereas the SDK slows the CLI's start",
+	"gopkg.in/ini.v1":                        "reads AWS's config and credentials files; only in the CLI, and it has no dependencies",
 	"github.com/chromedp/cdproto":            "DevTools protocol calls that chromedp does not wrap; tests only",
 	"github.com/chromedp/chromedp":           "drives Chromium over a pipe, without npm; tests only",
 	"github.com/coreos/go-oidc/v3":           "OIDC discovery, only in the CLI; it reads whole responses, so we limit their size",

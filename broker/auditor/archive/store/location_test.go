@@ -144,6 +144,37 @@ func TestAWSEnvironmentVariablesTakePrecedenceOverProfile(t *testing.T) {
 	}
 }
 
+func TestAWSProfileValuesAreTakenLiterally(t *testing.T) {
+	for text, want := range map[string]string{
+		"[default]\nkey = \"C:\\get keys.exe\"\n":     `"C:\get keys.exe"`,
+		"[default]\nkey = a; b # %(key)s\\\nnext = 1": `a; b # %(key)s\`,
+		"\ufeff[default]\r\nKEY = a\r\n":              "a",
+		"[profile default]\n  key = a\n  next = 1\n":  "a",
+		"[default]\nkey = a\nstray words\n":           "a",
+		"[default]\ns3 =\n  key = nested\nkey = a\n":  "a",
+		"[other]\ns3 =\n[default]\n  key = a\n":       "a",
+		"[default]\nkey = a\n[default.b]\nkey = b\n":  "a",
+	} {
+		path := filepath.Join(t.TempDir(), "config")
+		must(t, os.WriteFile(path, []byte(text), 0o600))
+		profile, err := readProfile(environment("AWS_CONFIG_FILE", path), "default")
+		if profile["key"] != want {
+			t.Errorf("%q: got %q, %v; want %q", text, profile["key"], err, want)
+		}
+	}
+}
+
+func TestInvalidAWSFileIsNamedWithoutShowingItsSecrets(t *testing.T) {
+	for _, text := range []string{"[default s3cret\n", "[default]\n\"key = s3cret\n", "[default]\nkey = `s3cret\n"} {
+		path := filepath.Join(t.TempDir(), "credentials")
+		must(t, os.WriteFile(path, []byte(text), 0o600))
+		_, err := readProfile(environment("AWS_SHARED_CREDENTIALS_FILE", path), "default")
+		if got := fmt.Sprint(err); !strings.Contains(got, path+" is not a valid INI file") || strings.Contains(got, "s3cret") {
+			t.Errorf("%q: got %v", text, err)
+		}
+	}
+}
+
 // The answers are among those that Amazon's reference lists under "Error responses".
 func TestS3RequestIsRetriedOnlyOnTransientErrors(t *testing.T) {
 	for _, c := range []struct {
@@ -152,6 +183,8 @@ func TestS3RequestIsRetriedOnlyOnTransientErrors(t *testing.T) {
 		asked      int32
 	}{
 		{http.StatusServiceUnavailable, "SlowDown", "<nil>", 2},
+		{http.StatusConflict, "ConditionalRequestConflict", "<nil>", 2},
+		{http.StatusTooManyRequests, "TooManyRequests", "<nil>", 2},
 		{http.StatusForbidden, "AccessDenied", "check the credentials", 1},
 		{http.StatusNotFound, "NoSuchBucket", "NoSuchBucket", 1},
 		{http.StatusTemporaryRedirect, "TemporaryRedirect", "set AWS_REGION", 1},
@@ -179,15 +212,4 @@ func TestS3RequestIsRetriedOnlyOnTransientErrors(t *testing.T) {
 		}
 		server.Close()
 	}
-}
-
-func FuzzAddSection(f *testing.F) {
-	f.Add(config)
-	f.Fuzz(func(t *testing.T, text string) {
-		found := map[string]string{}
-		addSection(found, text, "default")
-		if len(found) > 0 && !strings.Contains(text, "default") {
-			t.Errorf("%q are of another section", found)
-		}
-	})
 }

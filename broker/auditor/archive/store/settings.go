@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/http"
 	"net/url"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/aws/smithy-go/aws-http-auth/credentials"
+	"gopkg.in/ini.v1"
 
 	"pim-ssh/broker/lib/bounded"
 )
@@ -61,6 +63,10 @@ func readSettings(getenv func(string) string) (settings, error) {
 	return s, err
 }
 
+// awsSyntax is the dialect of AWS's files, which takes a value literally up to the end of its line.
+var awsSyntax = ini.LoadOptions{InsensitiveKeys: true, AllowNestedValues: true, SkipUnrecognizableLines: true,
+	KeyValueDelimiters: "=", IgnoreInlineComment: true, IgnoreContinuation: true, PreserveSurroundedQuote: true}
+
 func readProfile(getenv func(string) string, name string) (map[string]string, error) {
 	profile := map[string]string{}
 	for _, f := range []struct{ variable, base, section string }{
@@ -76,34 +82,18 @@ func readProfile(getenv func(string) string, name string) (map[string]string, er
 			return nil, err
 		}
 
-		if name == "default" {
-			addSection(profile, string(text), name)
+		file, err := ini.LoadSources(awsSyntax, text)
+		if err != nil { // it quotes the line, which may have a secret
+			return nil, fmt.Errorf("%s is not a valid INI file: look for an unclosed bracket or quote, or a setting without a name", path)
 		}
-		addSection(profile, string(text), f.section)
+		for _, section := range file.Sections() {
+			heading := strings.Join(strings.Fields(section.Name()), " ")
+			if heading == f.section || (heading == name && name == "default") {
+				maps.Copy(profile, section.KeysHash())
+			}
+		}
 	}
 	return profile, nil
-}
-
-// addSection copies the settings of one section of an INI file into a map. It skips nested settings.
-func addSection(to map[string]string, text, section string) {
-	isInside := false
-	isNested := false
-	for line := range strings.Lines(text) {
-		trimmed := strings.TrimSpace(line)
-		if heading, is := strings.CutPrefix(trimmed, "["); is {
-			heading, _, _ = strings.Cut(heading, "]")
-			isInside = strings.Join(strings.Fields(heading), " ") == section
-			isNested = false
-			continue
-		}
-
-		key, value, isSetting := strings.Cut(trimmed, "=")
-		if !isInside || !isSetting || strings.ContainsAny(trimmed[:1], "#;") || (isNested && strings.ContainsAny(line[:1], " \t")) {
-			continue
-		}
-		isNested = value == ""
-		to[strings.ToLower(strings.TrimSpace(key))] = strings.TrimSpace(value)
-	}
 }
 
 // addressOf returns a bucket's URL. At Amazon, the bucket's name goes into the host name, unless it contains a dot,
