@@ -1,8 +1,6 @@
 package policyfile
 
 import (
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -10,7 +8,7 @@ import (
 // adminField is the roleFields entry for a role's "admin" key.
 var adminField = roleField{
 	key: "admin",
-	read: func(r *reader, n ast.Node, role *policy.Role) {
+	read: func(r *reader, n *node, role *policy.Role) {
 		parseInto(r, n, "admin", &role.Admin, statement.ParseAdmin)
 	},
 	write: func(_ style, r policy.Role) string { return string(r.Admin) },

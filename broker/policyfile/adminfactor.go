@@ -1,13 +1,9 @@
 package policyfile
 
-import (
-	"github.com/goccy/go-yaml/ast"
-
-	"pim-ssh/broker/policy"
-)
+import "pim-ssh/broker/policy"
 
 // adminFactor reads the MFA that stewards or operators need.
-func (r *reader) adminFactor(n ast.Node, what string) policy.FactorKind {
+func (r *reader) adminFactor(n *node, what string) policy.FactorKind {
 	return factorNamed(oneOf(r, n, what, "none", policy.SecurityKey, policy.SecurityKeyTouch))
 }
 

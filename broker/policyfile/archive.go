@@ -1,8 +1,6 @@
 package policyfile
 
 import (
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -10,7 +8,7 @@ import (
 // defaultArchiveKeep makes brokers keep the last three months of the audit log.
 const defaultArchiveKeep = 90 * statement.Day
 
-func (r *reader) archive(n ast.Node) *policy.Archive {
+func (r *reader) archive(n *node) *policy.Archive {
 	archive := &policy.Archive{Keep: defaultArchiveKeep}
 	r.object(n, "archive", nil,
 		r.textField("at", true, &archive.At),

@@ -3,13 +3,11 @@ package policyfile
 import (
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 )
 
-func (r *reader) dailyBudget(n ast.Node) (b policy.DailyBudget) {
+func (r *reader) dailyBudget(n *node) (b policy.DailyBudget) {
 	r.object(n, "daily_budget", nil,
 		scalarField("host", false, &b.Host, r.size),
 		scalarField("key", false, &b.Key, r.size),
@@ -18,7 +16,7 @@ func (r *reader) dailyBudget(n ast.Node) (b policy.DailyBudget) {
 }
 
 // size reads "500kB", "100MB" or "2GB".
-func (r *reader) size(n ast.Node, what string) int64 {
+func (r *reader) size(n *node, what string) int64 {
 	bytes, fits := text.ParseSize(textOf(n))
 	if !fits {
 		r.Report(n, "%s must be a number with a unit, such as 500kB, 100MB or 2GB", what)

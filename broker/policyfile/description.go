@@ -3,8 +3,6 @@ package policyfile
 import (
 	"strconv"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 )
@@ -13,7 +11,7 @@ import (
 // changes.descriptions.
 var descriptionField = roleField{
 	key:   "description",
-	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Description, _ = r.text(n, "description") },
+	read:  func(r *reader, n *node, role *policy.Role) { role.Description, _ = r.text(n, "description") },
 	write: func(_ style, r policy.Role) string { return quoteText(r.Description) },
 }
 

@@ -1,14 +1,11 @@
 package policyfile
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/token"
-
 	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/lib/yamlfile"
 )
 
 // Editor changes a policy.yaml in place, and preserves every byte outside the change. Printing the parsed tree again
@@ -18,8 +15,7 @@ import (
 // valid only until the next call of find.
 type Editor struct {
 	name, text string
-	root       ast.Node
-	spans      map[*token.Token]span
+	root       *node
 	end        int // offset of the document's end, before any closing "..."
 	queued     []replacement
 	err        error // the first error, after which no change is made
@@ -51,9 +47,6 @@ func (e *Editor) Text() ([]byte, error) {
 	return []byte(e.text), e.err
 }
 
-var doubleQuoted = text.LazyRegexp(`(?s)"(?:[^"\\]|\\.)*"`)
-
-// load parses a text and works out each token's position itself, because the lexer's offsets drift after comments.
 func (e *Editor) load(data []byte) {
 	r := newReader(e.name)
 	root := r.Parse(data)
@@ -61,37 +54,15 @@ func (e *Editor) load(data []byte) {
 		e.err = r.Err()
 		return
 	}
-
-	e.text = string(text.Decode(data)) // r.Source cannot be used, because its tabs were replaced with spaces
+	e.text = r.Source
 	e.root = root
-	e.spans = map[*token.Token]span{}
-	e.end = len(e.text)
-
-	end := 0
-	for _, t := range r.Tokens {
-		written := strings.TrimSpace(t.Origin)
-		// Take a double-quoted string from the source text. The lexer's copy, t.Origin, is incomplete if the string has
-		// an escape such as \u00a0.
-		if t.Type == token.DoubleQuoteType {
-			written = doubleQuoted().FindString(r.Source[end:])
-		}
-		gap, _, found := strings.Cut(r.Source[end:], written)
-		if !found || strings.TrimSpace(gap) != "" {
-			e.err = fmt.Errorf("%s:%d: cannot edit the file without changing the formatting of this line", e.name, t.Position.Line)
-			return
-		}
-		e.spans[t] = span{end + len(gap), end + len(gap) + len(written)}
-		end = e.spans[t].end
-		if t.Type == token.DocumentEndType {
-			e.end = min(e.end, e.spans[t].start)
-		}
-	}
+	e.end = r.DocumentEnd()
 }
 
 // replace queues the replacement of e.text[start:end] with the given text. The "within" argument is the YAML node that
 // is being changed.
-func (e *Editor) replace(within ast.Node, start, end int, text string) {
-	e.queued = append(e.queued, replacement{span{start, end}, text, e.spanOf(within)})
+func (e *Editor) replace(within *node, start, end int, text string) {
+	e.queued = append(e.queued, replacement{span{start, end}, text, spanOf(within)})
 }
 
 // apply makes the queued changes and parses the result.
@@ -113,10 +84,10 @@ func (e *Editor) apply() {
 }
 
 // find returns the value at a path after all changes so far, or nil.
-func (e *Editor) find(path ...string) ast.Node {
+func (e *Editor) find(path ...string) *node {
 	var nearest span // the span of the value, or of its closest existing parent
 	for n := len(path); n >= 0 && nearest.end == 0; n-- {
-		nearest = e.spanOf(nodeAt(e.root, path[:n]...))
+		nearest = spanOf(nodeAt(e.root, path[:n]...))
 	}
 	overlaps := func(r replacement) bool { return r.within.start < nearest.end && nearest.start < r.within.end }
 	if slices.ContainsFunc(e.queued, overlaps) {
@@ -125,43 +96,19 @@ func (e *Editor) find(path ...string) ast.Node {
 	return nodeAt(e.root, path...)
 }
 
-// collection is a list or a mapping.
-type collection struct {
-	items       []ast.Node
-	open, close *token.Token // the bracket tokens; the closing token is nil in YAML's block style
-}
-
-func collectionOf(n ast.Node) collection {
-	var c collection
-	switch n := n.(type) {
-	case *ast.SequenceNode:
-		c = collection{n.Values, n.Start, n.End}
-	case *ast.MappingNode:
-		c = collection{nil, n.Start, n.End}
-		for _, pair := range n.Values {
-			c.items = append(c.items, pair)
-		}
+// itemsOf returns the items of a list, or the pairs of a mapping. It returns none for anything else, including nil.
+func itemsOf(n *node) []*node {
+	if n == nil {
+		return nil
 	}
-	return c
+	return n.Items
 }
 
-func (e *Editor) spanOf(n ast.Node) span {
-	switch n := n.(type) {
-	case nil:
+func spanOf(n *node) span {
+	if n == nil {
 		return span{}
-	case *ast.MappingValueNode:
-		// A key and value pair ends where its value ends. If the value is empty, the pair ends at its colon (n.Start).
-		return span{e.spanOf(n.Key).start, max(e.spanOf(n.Value).end, e.spans[n.Start].end)}
-	case *ast.LiteralNode:
-		return span{e.spans[n.Start].start, e.spanOf(n.Value).end}
 	}
-	switch c := collectionOf(n); {
-	case c.close != nil:
-		return span{e.spans[c.open].start, e.spans[c.close].end}
-	case len(c.items) > 0:
-		return span{e.spanOf(c.items[0]).start, e.spanOf(c.items[len(c.items)-1]).end}
-	}
-	return e.spans[n.GetToken()]
+	return span{n.Start, n.End}
 }
 
 // lines widens a span to whole lines.
@@ -195,26 +142,25 @@ func (e *Editor) linesWithComments(item span) span {
 }
 
 // add writes an item after the last one of a list or mapping.
-func (e *Editor) add(to ast.Node, items ...string) {
-	e.change(to, func(ast.Node) bool { return false }, items...)
+func (e *Editor) add(to *node, items ...string) {
+	e.change(to, func(*node) bool { return false }, items...)
 }
 
 // change removes the matching items of a list or mapping, and adds others at its end, in the same style. An item that
 // has lines of its own is removed with its comments.
-func (e *Editor) change(n ast.Node, isRemoved func(ast.Node) bool, added ...string) {
-	c := collectionOf(n)
-	if c.close != nil {
+func (e *Editor) change(n *node, isRemoved func(*node) bool, added ...string) {
+	if n != nil && n.InBrackets {
 		e.changeInBrackets(n, isRemoved, strings.Join(added, ", "))
 		return
 	}
-	if len(c.items) == 0 {
+	if len(itemsOf(n)) == 0 {
 		return
 	}
 
-	left := len(c.items) + len(added)
+	left := len(n.Items) + len(added)
 	var last, lines span
-	for _, item := range c.items {
-		last = e.spanOf(item)
+	for _, item := range n.Items {
+		last = spanOf(item)
 		lines = e.linesWithComments(last)
 		if isRemoved(item) {
 			e.replace(n, lines.start, lines.end, "")
@@ -225,7 +171,7 @@ func (e *Editor) change(n ast.Node, isRemoved func(ast.Node) bool, added ...stri
 	prefix := e.text[e.lines(last).start:last.start]
 	if left == 0 { // with no items left, YAML would read the value as null
 		empty := "[]\n"
-		if n.Type() == ast.MappingType {
+		if n.Kind == yamlfile.Mapping {
 			empty = "{}\n"
 		}
 		e.replace(n, lines.end, lines.end, strings.Repeat(" ", len(prefix))+empty)
@@ -237,7 +183,7 @@ func (e *Editor) change(n ast.Node, isRemoved func(ast.Node) bool, added ...stri
 
 // insertLines inserts whole lines at the offset "at", which must be the start of a line or the end of the file. When it
 // appends to a file that lacks its final newline, it adds that newline first.
-func (e *Editor) insertLines(within ast.Node, at int, lines string) {
+func (e *Editor) insertLines(within *node, at int, lines string) {
 	e.replace(within, at, at, when(e.text[at-1] != '\n', "\n")+lines+"\n")
 }
 
@@ -247,12 +193,11 @@ var (
 	onlyComma   = text.LazyRegexp(`^ *,?[ \t]*(#.*)?\n`)
 )
 
-func (e *Editor) changeInBrackets(n ast.Node, isRemoved func(ast.Node) bool, added string) {
-	c := collectionOf(n)
-	last := e.spans[c.open]
+func (e *Editor) changeInBrackets(n *node, isRemoved func(*node) bool, added string) {
+	last := span{n.Start, n.Start + 1}
 	var removed []span // adjacent items on one line are merged into one span
-	for _, item := range c.items {
-		last = e.spanOf(item)
+	for _, item := range n.Items {
+		last = spanOf(item)
 		previous := len(removed) - 1
 		switch {
 		case !isRemoved(item):
@@ -263,7 +208,7 @@ func (e *Editor) changeInBrackets(n ast.Node, isRemoved func(ast.Node) bool, add
 		}
 	}
 
-	separator := when(len(c.items) > 0, ", ")
+	separator := when(len(n.Items) > 0, ", ")
 	for _, item := range removed {
 		lines := e.lines(item)
 		before := e.text[lines.start:item.start]

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -77,10 +75,10 @@ func TestEditorReplacesAnySubsetOfListItemsInOneEdit(t *testing.T) {
 				isChosen := func(item string) bool { return chosen>>strings.Index(items, item)&1 == 1 }
 				want := append(slices.DeleteFunc(strings.Split(items, ""), isChosen), added...)
 				e := NewEditor("policy.yaml", []byte(file))
-				e.change(e.find("l"), func(n ast.Node) bool { return isChosen(n.GetToken().Value) }, added...)
+				e.change(e.find("l"), func(n *node) bool { return isChosen(n.Text) }, added...)
 				var got []string
-				for _, item := range e.find("l").(*ast.SequenceNode).Values {
-					got = append(got, item.GetToken().Value)
+				for _, item := range e.find("l").Items {
+					got = append(got, item.Text)
 				}
 				if text, err := e.Text(); err != nil || !slices.Equal(got, want) {
 					t.Errorf("%q became %q, %v; want %q", file, text, err, want)

@@ -4,9 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/token"
-
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 )
 
@@ -16,18 +14,18 @@ import (
 // The caller must check that the result matches next. Some defaults depend on other settings, so an edit can also
 // change a setting that the file leaves out.
 func (e *Editor) CatchUp(doc, next *policy.Document) {
-	treeOf := func(d *policy.Document) ast.Node { return newReader(e.name).Parse([]byte(Write(d))) }
+	treeOf := func(d *policy.Document) *node { return newReader(e.name).Parse([]byte(Write(d))) }
 	e.catchUpMapping(treeOf(doc), treeOf(next), nil)
 }
 
 // catchUpValue changes the value at a path from old to next. Both nodes were parsed from the output of Write.
-func (e *Editor) catchUpValue(old, next ast.Node, path []string) {
+func (e *Editor) catchUpValue(old, next *node, path []string) {
 	own := e.find(path...)
-	isSameType := own != nil && own.Type() == next.Type()
+	isSameType := own != nil && own.Kind == next.Kind
 	switch {
-	case isSameType && next.Type() == ast.MappingType:
+	case isSameType && next.Kind == yamlfile.Mapping:
 		e.catchUpMapping(old, next, path)
-	case isSameType && next.Type() == ast.SequenceType:
+	case isSameType && next.Kind == yamlfile.List:
 		e.catchUpList(own, next)
 	case own == nil && isBlockMapping(next): // a new mapping, such as a role, gets one line for each key
 		e.catchUpMapping(nil, next, path)
@@ -36,10 +34,10 @@ func (e *Editor) catchUpValue(old, next ast.Node, path []string) {
 	}
 }
 
-func (e *Editor) catchUpMapping(old, next ast.Node, path []string) {
+func (e *Editor) catchUpMapping(old, next *node, path []string) {
 	own := e.find(path...)
 	var added, changed []string
-	for _, pair := range collectionOf(next).items {
+	for _, pair := range itemsOf(next) {
 		key := textOf(nameOf(pair))
 		value := nodeAt(next, key)
 		switch {
@@ -52,7 +50,7 @@ func (e *Editor) catchUpMapping(old, next ast.Node, path []string) {
 	}
 
 	// Keys are added and removed in one step, because each step parses the file again.
-	isRemoved := func(pair ast.Node) bool {
+	isRemoved := func(pair *node) bool {
 		key := textOf(nameOf(pair))
 		return nodeAt(old, key) != nil && nodeAt(next, key) == nil
 	}
@@ -63,18 +61,18 @@ func (e *Editor) catchUpMapping(old, next ast.Node, path []string) {
 }
 
 // catchUpList changes a list in the file to match the next revision's list. Items that are in both keep their comments.
-func (e *Editor) catchUpList(own, next ast.Node) {
-	items := collectionOf(own).items
+func (e *Editor) catchUpList(own, next *node) {
+	items := itemsOf(own)
 	var written, added []string
 	for _, item := range items {
 		written = append(written, oneLine(item))
 	}
 
-	isKept := map[ast.Node]bool{}
-	for _, wanted := range collectionOf(next).items {
+	isKept := map[*node]bool{}
+	for _, wanted := range itemsOf(next) {
 		i := slices.Index(written, oneLine(wanted))
 		if i < 0 { // no exact match, but the file may have the same SSH key followed by a comment
-			i = slices.IndexFunc(items, func(item ast.Node) bool { return sameKey(item, textOf(wanted)) })
+			i = slices.IndexFunc(items, func(item *node) bool { return sameKey(item, textOf(wanted)) })
 		}
 		if i < 0 {
 			added = append(added, oneLine(wanted))
@@ -82,31 +80,30 @@ func (e *Editor) catchUpList(own, next ast.Node) {
 			isKept[items[i]] = true
 		}
 	}
-	e.change(own, func(item ast.Node) bool { return !isKept[item] }, added...)
+	e.change(own, func(item *node) bool { return !isKept[item] }, added...)
 }
 
-func isBlockMapping(n ast.Node) bool {
-	return n.Type() == ast.MappingType && collectionOf(n).close == nil
+func isBlockMapping(n *node) bool {
+	return n.Kind == yamlfile.Mapping && !n.InBrackets
 }
 
 // oneLine writes a node as one line of YAML, and nil as "".
-func oneLine(n ast.Node) string {
+func oneLine(n *node) string {
 	var items []string
-	for _, item := range collectionOf(n).items {
+	for _, item := range itemsOf(n) {
 		items = append(items, oneLine(item))
 	}
-	switch n := n.(type) {
-	case nil:
+	switch {
+	case n == nil:
 		return ""
-	case *ast.MappingNode:
+	case n.Kind == yamlfile.Mapping:
 		return "{" + strings.Join(items, ", ") + "}"
-	case *ast.SequenceNode:
+	case n.Kind == yamlfile.List:
 		return "[" + strings.Join(items, ", ") + "]"
-	case *ast.MappingValueNode:
+	case n.Kind == yamlfile.KeyValue:
 		return oneLine(n.Key) + ": " + oneLine(n.Value)
+	case n.Quoted:
+		return Word(n.Text)
 	}
-	if n.GetToken().Type == token.DoubleQuoteType {
-		return Word(textOf(n))
-	}
-	return n.GetToken().Value
+	return n.Text
 }

@@ -3,8 +3,6 @@ package policyfile
 import (
 	"slices"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -34,11 +32,11 @@ func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName
 	settings := e.find("roles", string(role))
 	for _, key := range []string{"eligible", "active"} {
 		list := nodeAt(settings, key)
-		items := collectionOf(list).items
+		items := itemsOf(list)
 		var removed []policy.GroupName // names of removed groups and users
 		var added []string
 		for _, item := range slices.Backward(items) {
-			name := policy.GroupName(nameOf(item).GetToken().Value)
+			name := policy.GroupName(nameOf(item).Text)
 			members := doc.Members([]policy.Name{policy.Name(name)})
 			stay := lists.Without(members, people...)
 			switch {
@@ -70,13 +68,13 @@ func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName
 
 // appendCopies copies a group's item in an eligibility list once for each user, and appends the copies as YAML. For
 // example, {who: dba, until: X} becomes {who: alice, until: X}. It skips users whom the list already covers.
-func (e *Editor) appendCopies(copies []string, item ast.Node, people []statement.Person, list []ast.Node) []string {
-	whole := e.spanOf(item)
-	name := e.spanOf(nameOf(item))
+func (e *Editor) appendCopies(copies []string, item *node, people []statement.Person, list []*node) []string {
+	whole := spanOf(item)
+	name := spanOf(nameOf(item))
 	for _, person := range people {
 		written := e.text[whole.start:name.start] + Word(person) + e.text[name.end:whole.end]
-		isListed := slices.ContainsFunc(list, func(other ast.Node) bool {
-			return sameText(other, string(person)) || e.text[e.spanOf(other).start:e.spanOf(other).end] == written
+		isListed := slices.ContainsFunc(list, func(other *node) bool {
+			return sameText(other, string(person)) || e.text[spanOf(other).start:spanOf(other).end] == written
 		})
 		if !isListed {
 			copies = lists.AppendNew(copies, written)
@@ -88,7 +86,7 @@ func (e *Editor) appendCopies(copies []string, item ast.Node, people []statement
 // mentions counts how often a group is named in the file's lists, including items whose removal is still queued.
 func (e *Editor) mentions(group policy.GroupName) (n int) {
 	for _, list := range listsOfPeople(e.root) {
-		for _, item := range collectionOf(list).items {
+		for _, item := range itemsOf(list) {
 			if sameText(nameOf(item), string(group)) {
 				n++
 			}

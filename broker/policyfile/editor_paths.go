@@ -5,8 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -22,13 +21,12 @@ func (e *Editor) Set(value string, path ...string) {
 		return
 	}
 
-	colon := e.spans[pair.Start].end
-	old := e.spanOf(pair.Value)
-	c := collectionOf(pair.Value)
+	old := spanOf(pair.Value)
 	switch {
-	case old == span{}: // nothing follows the key
-		e.replace(pair, colon, colon, " "+value)
-	case len(c.items) > 0 && c.close == nil: // the old value is a block-style list or mapping, on the lines below the key
+	case old.start == old.end: // nothing follows the colon
+		e.replace(pair, old.start, old.end, " "+value)
+	case len(pair.Value.Items) > 0 && !pair.Value.InBrackets: // a block-style list or mapping, on the lines below the key
+		colon := pair.Key.End + strings.Index(e.text[pair.Key.End:], ":") + 1
 		lines := e.lines(old)
 		e.replace(pair, colon, lines.end, " "+value+e.text[colon:lines.start])
 	default:
@@ -39,10 +37,10 @@ func (e *Editor) Set(value string, path ...string) {
 // Append adds an item to the list at a path, unless the list already contains that item. The item must be one line of
 // YAML.
 func (e *Editor) Append(item string, path ...string) {
-	list, isList := e.find(path...).(*ast.SequenceNode)
-	if !isList {
+	list := e.find(path...)
+	if !list.Is(yamlfile.List) {
 		e.Set("["+item+"]", path...)
-	} else if !slices.ContainsFunc(list.Values, func(n ast.Node) bool { return Word(n.GetToken().Value) == item }) {
+	} else if !slices.ContainsFunc(list.Items, func(n *node) bool { return Word(n.Text) == item }) {
 		e.add(list, item)
 	}
 }
@@ -60,10 +58,10 @@ func (e *Editor) AddBroker(name statement.BrokerName, b policy.Broker) {
 }
 
 // pairAt returns the key at a path with its value, or nil.
-func (e *Editor) pairAt(path []string) *ast.MappingValueNode {
+func (e *Editor) pairAt(path []string) *node {
 	last := len(path) - 1
-	if parent, is := e.find(path[:last]...).(*ast.MappingNode); is {
-		for _, pair := range parent.Values {
+	if parent := e.find(path[:last]...); parent.Is(yamlfile.Mapping) {
+		for _, pair := range parent.Items {
 			if sameText(pair.Key, path[last]) {
 				return pair
 			}
@@ -81,13 +79,14 @@ func (e *Editor) create(value string, path []string) {
 	}
 
 	missing := path[have:]
-	parent, isMapping := e.find(path[:have]...).(*ast.MappingNode)
+	parent := e.find(path[:have]...)
+	isMapping := parent.Is(yamlfile.Mapping)
 	switch {
 	case !isMapping && have == 0:
 		e.err = fmt.Errorf("%s is not a policy", e.name)
 	case !isMapping:
 		e.Set("{"+flowPair(value, missing)+"}", path[:have]...)
-	case parent.End != nil:
+	case parent.InBrackets:
 		e.add(parent, flowPair(value, missing))
 	// A new top-level key goes at the very end of the file. Any comments there belong to the last section, and must
 	// stay with it.
@@ -98,7 +97,7 @@ func (e *Editor) create(value string, path []string) {
 	}
 }
 
-func (e *Editor) indentOf(n ast.Node) int { return e.spanOf(n).start - e.lines(e.spanOf(n)).start }
+func (e *Editor) indentOf(n *node) int { return n.Start - e.lines(spanOf(n)).start }
 
 // flowPair writes "a: {b: value}".
 func flowPair(value string, keys []string) string {

@@ -7,19 +7,20 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/token"
-
 	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 var plainWord = text.LazyRegexp(`^[a-z_][a-z0-9_.-]*$`)
 
+// keywords are the plain words that some version of YAML does not read as text.
+var keywords = strings.Fields("null true false y n yes no on off")
+
 // Word writes a name or key as YAML, in quotes unless it is a plain word.
 func Word[T ~string](text T) string {
-	if plainWord().MatchString(string(text)) && !token.IsNeedQuoted(string(text)) {
+	if plainWord().MatchString(string(text)) && !slices.Contains(keywords, string(text)) {
 		return string(text)
 	}
 	return strconv.Quote(string(text))
@@ -56,8 +57,8 @@ func (e *Editor) AddKey(person statement.Person, keys ...PublicKey) {
 
 // RemoveKey removes one of a user's keys.
 func (e *Editor) RemoveKey(person statement.Person, key statement.Key) {
-	e.change(e.find("people", string(person), "keys"), func(item ast.Node) bool {
-		written, _ := parseKey(item.GetToken().Value) // Parse has already validated the key
+	e.change(e.find("people", string(person), "keys"), func(item *node) bool {
+		written, _ := parseKey(item.Text) // Parse has already validated the key
 		return written == key
 	})
 }
@@ -77,9 +78,9 @@ func (e *Editor) Leave(person statement.Person, group policy.GroupName) {
 func (e *Editor) removeUnusedEmptyGroups() {
 	groups := e.find("groups")
 	var unused []policy.GroupName
-	for _, group := range collectionOf(groups).items {
-		name := policy.GroupName(nameOf(group).GetToken().Value)
-		if len(collectionOf(group.(*ast.MappingValueNode).Value).items) == 0 && e.mentions(name) == 0 {
+	for _, group := range itemsOf(groups) {
+		name := policy.GroupName(nameOf(group).Text)
+		if len(itemsOf(group.Value)) == 0 && e.mentions(name) == 0 {
 			unused = append(unused, name)
 		}
 	}
@@ -92,12 +93,12 @@ func (e *Editor) RemovePerson(person statement.Person) {
 		e.change(list, names(person))
 	}
 	e.removeUnusedEmptyGroups()
-	for _, role := range collectionOf(e.find("roles")).items {
-		settings := role.(*ast.MappingValueNode).Value
+	for _, role := range itemsOf(e.find("roles")) {
+		settings := role.Value
 		// An empty "eligible" or "active" list is invalid, so remove its key. Remove at most one of the two keys,
 		// because a role needs the other.
 		for _, key := range []string{"eligible", "active"} {
-			if list, is := nodeAt(settings, key).(*ast.SequenceNode); is && len(list.Values) == 0 {
+			if list := nodeAt(settings, key); list.Is(yamlfile.List) && len(list.Items) == 0 {
 				e.change(settings, names(key))
 				break
 			}
@@ -107,44 +108,44 @@ func (e *Editor) RemovePerson(person statement.Person) {
 
 // AddBeside adds a user to every list in which another user appears without date or host limits.
 func (e *Editor) AddBeside(person, other statement.Person) {
-	isOther := func(item ast.Node) bool {
-		isUnlimited := item.Type() == ast.StringType || len(collectionOf(item).items) == 1 // NAME or {who: NAME}
+	isOther := func(item *node) bool {
+		isUnlimited := item.Kind == yamlfile.Text || len(itemsOf(item)) == 1 // NAME or {who: NAME}
 		return isUnlimited && names(other)(item)
 	}
 	for _, list := range listsOfPeople(e.find()) {
-		items := collectionOf(list).items
+		items := itemsOf(list)
 		if slices.ContainsFunc(items, isOther) && !slices.ContainsFunc(items, names(person)) {
 			e.add(list, Word(person))
 		}
 	}
 }
 
-func listsOfPeople(root ast.Node) []ast.Node {
-	lists := []ast.Node{nodeAt(root, "people"), nodeAt(root, "stewards", "people"), nodeAt(root, "operators"),
+func listsOfPeople(root *node) []*node {
+	lists := []*node{nodeAt(root, "people"), nodeAt(root, "stewards", "people"), nodeAt(root, "operators"),
 		nodeAt(root, "auditors"), nodeAt(root, "blockers")}
-	for _, group := range collectionOf(nodeAt(root, "groups")).items {
-		lists = append(lists, group.(*ast.MappingValueNode).Value)
+	for _, group := range itemsOf(nodeAt(root, "groups")) {
+		lists = append(lists, group.Value)
 	}
-	for _, role := range collectionOf(nodeAt(root, "roles")).items {
-		for _, node := range ast.Filter(ast.MappingValueType, role) {
-			pair := node.(*ast.MappingValueNode)
-			if pair.Value.Type() == ast.SequenceType && namesPeople(pair.Key.GetToken().Value) {
-				lists = append(lists, pair.Value)
-			}
+	return appendRoleLists(lists, nodeAt(root, "roles"))
+}
+
+// appendRoleLists appends the lists of users at any depth below a node.
+func appendRoleLists(lists []*node, n *node) []*node {
+	for _, item := range itemsOf(n) {
+		if item.Value.Is(yamlfile.List) && namesPeople(item.Key.Text) {
+			lists = append(lists, item.Value)
 		}
+		lists = appendRoleLists(lists, cmp.Or(item.Value, item))
 	}
 	return lists
 }
 
 // nameOf returns the NAME node of an item that is written as "NAME", "NAME: …" or "{who: NAME, …}".
-func nameOf(item ast.Node) ast.Node {
-	if pair, is := item.(*ast.MappingValueNode); is {
-		return pair.Key
-	}
-	return cmp.Or(nodeAt(item, "who"), item)
+func nameOf(item *node) *node {
+	return cmp.Or(item.Key, nodeAt(item, "who"), item)
 }
 
 // names returns a predicate that matches items with one of the wanted names.
-func names[T ~string](wanted ...T) func(ast.Node) bool {
-	return func(item ast.Node) bool { return slices.Contains(wanted, T(nameOf(item).GetToken().Value)) }
+func names[T ~string](wanted ...T) func(*node) bool {
+	return func(item *node) bool { return slices.Contains(wanted, T(nameOf(item).Text)) }
 }

@@ -1,8 +1,6 @@
 package policyfile
 
 import (
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
@@ -10,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func (r *reader) hostAddresses(n ast.Node) map[statement.HostName][]string {
+func (r *reader) hostAddresses(n *node) map[statement.HostName][]string {
 	byHost := map[statement.HostName][]string{}
 	r.eachKey(n, "host_addresses", func(e yamlfile.Pair) {
 		byHost[statement.HostName(e.Key)] = textList(r, e.Value, "a host's addresses", hostaddr.Parse)

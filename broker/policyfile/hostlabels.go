@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -28,7 +26,7 @@ func (f *File) Inherit(from *policy.Document) {
 	}
 }
 
-func (r *reader) hostLabels(n ast.Node) (entries []policy.HostLabels) {
+func (r *reader) hostLabels(n *node) (entries []policy.HostLabels) {
 	for _, item := range r.sequence(n, "host_labels", "of {hosts: […], labels: {…}}") {
 		var entry policy.HostLabels
 		r.object(item, "an entry of host_labels", nil,
@@ -70,8 +68,8 @@ func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 		new, isListed := after[name]
 		return wasListed == isListed && maps.Equal(old, new)
 	}
-	isChanged := func(host ast.Node) bool { return !isKept(statement.HostName(host.GetToken().Value)) }
-	for _, entry := range collectionOf(e.find("host_labels")).items {
+	isChanged := func(host *node) bool { return !isKept(statement.HostName(host.Text)) }
+	for _, entry := range itemsOf(e.find("host_labels")) {
 		e.change(nodeAt(entry, "hosts"), isChanged)
 	}
 
@@ -85,7 +83,7 @@ func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 	if e.find("host_labels") == nil {
 		e.Set("[]", "host_labels")
 	}
-	hasNoHosts := func(entry ast.Node) bool { return len(collectionOf(nodeAt(entry, "hosts")).items) == 0 }
+	hasNoHosts := func(entry *node) bool { return len(itemsOf(nodeAt(entry, "hosts"))) == 0 }
 	e.change(e.find("host_labels"), hasNoHosts, added...)
 }
 

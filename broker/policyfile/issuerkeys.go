@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
-	"github.com/goccy/go-yaml/ast"
 
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/yamlfile"
@@ -21,15 +20,15 @@ import (
 // This file reads, writes and describes an issuer's keys and certificates.
 
 // issuerKeys reads either the URL of a JSON Web Key Set or an inline list of keys.
-func (r *reader) issuerKeys(n ast.Node) (address string, keys []idtoken.Key) {
-	if written, is := n.(*ast.StringNode); is {
-		return written.Value, nil
+func (r *reader) issuerKeys(n *node) (address string, keys []idtoken.Key) {
+	if n.Is(yamlfile.Text) {
+		return n.Text, nil
 	}
 	return "", items(r, n, "keys", "JSON Web Keys, or the URL of the identity provider's keys", r.webKey)
 }
 
 // webKey reads one JSON Web Key. The provider's JSON is valid YAML, so it can be pasted unchanged.
-func (r *reader) webKey(n ast.Node) idtoken.Key {
+func (r *reader) webKey(n *node) idtoken.Key {
 	before := r.Problems()
 	members := map[string]string{}
 	r.eachKey(n, "each key of an identity provider", func(e yamlfile.Pair) {
@@ -78,17 +77,14 @@ func fingerprint(der []byte) string { return fmt.Sprintf("sha256 %x", sha256.Sum
 
 // certificates reads PEM certificates and encodes them again, so that differences in whitespace or surrounding text do
 // not change the policy.
-func (r *reader) certificates(n ast.Node) string {
-	written := n
-	if block, is := n.(*ast.LiteralNode); is {
-		written = block.Value
-	}
-	text, is := r.text(written, "ca")
-	if !is {
-		return ""
+func (r *reader) certificates(n *node) string {
+	if n.Kind != yamlfile.Block {
+		if _, is := r.text(n, "ca"); !is {
+			return ""
+		}
 	}
 
-	certificates, err := parseCertificates(text)
+	certificates, err := parseCertificates(n.Text)
 	if err != nil {
 		r.Report(n, "%v", err)
 	}

@@ -4,43 +4,43 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/lib/yamlfile"
 )
+
+type node = yamlfile.Node
 
 // field is a key that a mapping may have, with the function that reads its value.
 type field struct {
 	name     string
 	required bool
-	read     func(value ast.Node)
+	read     func(value *node)
 }
 
 // fieldOf returns a field whose value is decoded by the given function.
-func fieldOf[T any](name string, required bool, into *T, read func(ast.Node) T) field {
-	return field{name, required, func(n ast.Node) { *into = read(n) }}
+func fieldOf[T any](name string, required bool, into *T, read func(*node) T) field {
+	return field{name, required, func(n *node) { *into = read(n) }}
 }
 
 // scalarField returns a field of a common type, such as a duration. The callback receives the key's name for its error
 // messages.
-func scalarField[T any](name string, required bool, into *T, read func(ast.Node, string) T) field {
-	return field{name, required, func(n ast.Node) { *into = read(n, name) }}
+func scalarField[T any](name string, required bool, into *T, read func(*node, string) T) field {
+	return field{name, required, func(n *node) { *into = read(n, name) }}
 }
 
 // textField returns a field whose value is any string.
 func (r *reader) textField(name string, required bool, into *string) field {
-	return field{name, required, func(n ast.Node) { *into, _ = r.text(n, name) }}
+	return field{name, required, func(n *node) { *into, _ = r.text(n, name) }}
 }
 
 // parsedField returns a field whose value is a string that parse accepts.
 func parsedField[T any](r *reader, name string, required bool, into *T, parse func(string) (T, error)) field {
-	return field{name, required, func(n ast.Node) { parseInto(r, n, name, into, parse) }}
+	return field{name, required, func(n *node) { parseInto(r, n, name, into, parse) }}
 }
 
 // listField returns a field whose value is a list of strings that parse accepts.
 func listField[T ~string](r *reader, name string, required bool, into *[]T, parse func(string) (T, error)) field {
-	return field{name, required, func(n ast.Node) { *into = textList(r, n, name, parse) }}
+	return field{name, required, func(n *node) { *into = textList(r, n, name, parse) }}
 }
 
 // whereFrom has hints for the "missing key" error that say where to get the key's value.
@@ -51,7 +51,7 @@ var whereFrom = map[string]string{
 
 // object reads a mapping with a fixed set of keys. It reports unknown, repeated and missing required keys. It also
 // refuses the keys in the "later" argument, which are reserved for future releases.
-func (r *reader) object(n ast.Node, what string, later []string, fields ...field) {
+func (r *reader) object(n *node, what string, later []string, fields ...field) {
 	pairs, ok := r.Pairs(n, what)
 	if !ok {
 		return
@@ -83,7 +83,7 @@ func (r *reader) object(n ast.Node, what string, later []string, fields ...field
 }
 
 // eachKey calls read for each pair of a mapping whose keys are arbitrary names.
-func (r *reader) eachKey(n ast.Node, what string, read func(e yamlfile.Pair)) {
+func (r *reader) eachKey(n *node, what string, read func(e yamlfile.Pair)) {
 	pairs, _ := r.Pairs(n, what)
 	for _, e := range pairs {
 		read(e)
@@ -91,19 +91,16 @@ func (r *reader) eachKey(n ast.Node, what string, read func(e yamlfile.Pair)) {
 }
 
 // text reads a scalar that is text.
-func (r *reader) text(n ast.Node, what string) (string, bool) {
-	scalar, is := n.(*ast.StringNode)
-	if !is {
-		_, isScalar := n.(ast.ScalarNode)
-		r.Report(n, "%s must be text, not %s%s", what, yamlfile.KindOf(n),
-			when(isScalar && n.Type() != ast.NullType && n.Type() != ast.LiteralType, ": put it in quotes"))
+func (r *reader) text(n *node, what string) (string, bool) {
+	if n.Kind != yamlfile.Text {
+		r.Report(n, "%s must be text, not %s%s", what, n.Kind, when(n.Is(yamlfile.Bool, yamlfile.Number), ": put it in quotes"))
 		return "", false
 	}
-	return scalar.Value, true
+	return n.Text, true
 }
 
 // textList reads a list of text without repetitions, and returns it sorted.
-func textList[T ~string](r *reader, n ast.Node, what string, parse func(string) (T, error)) []T {
+func textList[T ~string](r *reader, n *node, what string, parse func(string) (T, error)) []T {
 	list := []T{}
 	held := map[T]bool{}
 	for _, item := range r.sequence(n, what, "such as [a, b]") {
@@ -127,7 +124,7 @@ func textList[T ~string](r *reader, n ast.Node, what string, parse func(string) 
 }
 
 // parseInto reads text with a parser and stores the result.
-func parseInto[T any](r *reader, n ast.Node, what string, into *T, parse func(string) (T, error)) {
+func parseInto[T any](r *reader, n *node, what string, into *T, parse func(string) (T, error)) {
 	written, is := r.text(n, what)
 	if !is {
 		return
@@ -143,23 +140,19 @@ func parseInto[T any](r *reader, n ast.Node, what string, into *T, parse func(st
 var numberGrammar = text.LazyRegexp(`^(0|[1-9][0-9]{0,3})$`)
 
 // number reads a whole number below 10000 in plain decimal digits.
-func (r *reader) number(n ast.Node, what string) int {
-	written := ""
-	if scalar, is := n.(*ast.IntegerNode); is {
-		written = scalar.GetToken().Value
-	}
-	if !numberGrammar().MatchString(written) {
+func (r *reader) number(n *node, what string) int {
+	if n.Kind != yamlfile.Number || !numberGrammar().MatchString(n.Text) {
 		r.Report(n, "%s must be a whole number such as 2", what)
 		return 0
 	}
-	value, _ := strconv.Atoi(written) // cannot fail with at most four digits
+	value, _ := strconv.Atoi(n.Text) // cannot fail with at most four digits
 	return value
 }
 
 // mapField returns a field whose value maps names to values, such as "roles". Invalid names are reported and skipped.
 func mapField[K comparable, V any](r *reader, name string, required bool, into *map[K]V, parse func(string) (K, error),
 	read func(yamlfile.Pair) V) field {
-	return field{name, required, func(n ast.Node) {
+	return field{name, required, func(n *node) {
 		values := map[K]V{}
 		r.eachKey(n, name, func(e yamlfile.Pair) {
 			key, err := parse(e.Key)
@@ -175,7 +168,7 @@ func mapField[K comparable, V any](r *reader, name string, required bool, into *
 
 // oneOf reads a string, and reports an error unless it is one of the given choices. The caller must pass at least two
 // choices.
-func oneOf[T ~string](r *reader, n ast.Node, what string, words ...T) T {
+func oneOf[T ~string](r *reader, n *node, what string, words ...T) T {
 	written, is := r.text(n, what)
 	if is && !slices.Contains(words, T(written)) {
 		last := len(words) - 1
@@ -186,19 +179,18 @@ func oneOf[T ~string](r *reader, n ast.Node, what string, words ...T) T {
 }
 
 // sequence returns the items of a YAML list. For any other node it reports the error "<what> must be a list <shape>".
-func (r *reader) sequence(n ast.Node, what, shape string) []ast.Node {
-	sequence, is := n.(*ast.SequenceNode)
-	if !is {
-		r.Report(n, "%s must be a list %s, not %s", what, shape, yamlfile.KindOf(n))
+func (r *reader) sequence(n *node, what, shape string) []*node {
+	if n.Kind != yamlfile.List {
+		r.Report(n, "%s must be a list %s, not %s", what, shape, n.Kind)
 		return nil
 	}
-	return sequence.Values
+	return n.Items
 }
 
 // textOf returns the value of a text node, and "" for any other node.
-func textOf(n ast.Node) string {
-	if scalar, is := n.(*ast.StringNode); is {
-		return scalar.Value
+func textOf(n *node) string {
+	if n.Is(yamlfile.Text) {
+		return n.Text
 	}
 	return ""
 }

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -13,7 +11,7 @@ import (
 // ownAccountField is the roleFields entry for a role's "own_account" key.
 var ownAccountField = roleField{
 	key: "own_account",
-	read: func(r *reader, n ast.Node, role *policy.Role) {
+	read: func(r *reader, n *node, role *policy.Role) {
 		parseInto(r, n, "own_account", &role.OwnAccount, policy.ParseOwnAccount)
 	},
 	write: func(s style, r policy.Role) string { return when(r.OwnAccount != "", scalar(s, r.OwnAccount)) },
@@ -43,7 +41,7 @@ func describeOwnAccount(r policy.Role) string {
 		"it does not exist")
 }
 
-func (r *reader) listedKeysOnly(n ast.Node) *policy.ListedKeysOnly {
+func (r *reader) listedKeysOnly(n *node) *policy.ListedKeysOnly {
 	only := &policy.ListedKeysOnly{}
 	r.object(n, "listed_keys_only", nil,
 		fieldOf("hosts", true, &only.Hosts, r.selector),

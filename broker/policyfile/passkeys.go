@@ -5,8 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -14,7 +12,7 @@ import (
 // passkeysField is the roleFields entry for a role's "passkeys" key.
 var passkeysField = roleField{
 	key:   "passkeys",
-	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Passkeys = r.number(n, "passkeys") },
+	read:  func(r *reader, n *node, role *policy.Role) { role.Passkeys = r.number(n, "passkeys") },
 	write: func(_ style, r policy.Role) string { return when(r.Passkeys != 0, strconv.Itoa(r.Passkeys)) },
 	diff: func(c roleChange) {
 		switch after := Passkeys(c.after); {
@@ -65,7 +63,7 @@ func splitKey(written string) (key statement.Key, comment string) {
 	return statement.Key(strings.Join(words[:n], " ")), strings.Join(words[n:], " ")
 }
 
-func (r *reader) passkeys(n ast.Node) []statement.Key {
+func (r *reader) passkeys(n *node) []statement.Key {
 	return textList(r, n, "passkeys", func(written string) (statement.Key, error) {
 		public, err := ParsePasskey(written)
 		return public.Key, err
@@ -115,8 +113,8 @@ func (e *Editor) AddPasskey(person statement.Person, key PublicKey) {
 
 // RemovePasskey removes one of a user's passkeys.
 func (e *Editor) RemovePasskey(person statement.Person, key statement.Key) {
-	e.change(e.find("people", string(person), "passkeys"), func(item ast.Node) bool {
-		written, _ := splitKey(item.GetToken().Value)
+	e.change(e.find("people", string(person), "passkeys"), func(item *node) bool {
+		written, _ := splitKey(item.Text)
 		return written == key
 	})
 }

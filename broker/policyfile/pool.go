@@ -3,8 +3,6 @@ package policyfile
 import (
 	"strconv"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/lib/yamlfile"
@@ -15,7 +13,7 @@ import (
 func (r *reader) pool(e yamlfile.Pair) policy.Pool {
 	pool := policy.Pool{Labels: map[string]string{}, Silence: policy.DefaultSilence}
 	r.object(e.Value, "a pool", nil,
-		field{"names", true, func(n ast.Node) {
+		field{"names", true, func(n *node) {
 			pattern, _ := r.text(n, "names")
 			pool.Names = policy.NamePattern(pattern)
 		}},

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile/lint"
@@ -49,7 +47,7 @@ func Parse(name string, text []byte) (File, error) {
 	return file, err
 }
 
-func parse(name string, text []byte) (File, ast.Node, error) {
+func parse(name string, text []byte) (File, *node, error) {
 	r := newReader(name)
 	root := r.Parse(text)
 	var file File
@@ -95,17 +93,17 @@ type reader struct {
 func newReader(name string) *reader { return &reader{Name: name} }
 
 // note tells the user how an ambiguous value was interpreted.
-func (r *reader) note(n ast.Node, format string, args ...any) {
+func (r *reader) note(n *node, format string, args ...any) {
 	r.notes = append(r.notes, r.remark(n, format, args...))
 }
 
-func (r *reader) remark(n ast.Node, format string, args ...any) Error {
-	at := yamlfile.PlaceOf(n)
+func (r *reader) remark(n *node, format string, args ...any) Error {
+	at := n.Place
 	return Error{File: r.Name, Line: at.Line, Column: at.Column, Msg: fmt.Sprintf(format, args...)}
 }
 
 // checkRules applies the policy's own rules and reports each problem with its place.
-func (r *reader) checkRules(root ast.Node, doc *policy.Document) {
+func (r *reader) checkRules(root *node, doc *policy.Document) {
 	var problems policy.Problems
 	err := doc.CheckRules()
 	if err != nil && !errors.As(err, &problems) {

@@ -9,18 +9,16 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 )
 
-func (r *reader) hours(n ast.Node) *policy.Hours {
+func (r *reader) hours(n *node) *policy.Hours {
 	hours := &policy.Hours{}
 	r.object(n, "hours", nil,
 		fieldOf("zone", true, &hours.Zone, r.zone),
-		field{"weekly", true, func(n ast.Node) {
+		field{"weekly", true, func(n *node) {
 			for _, spans := range items(r, n, "weekly", `time ranges such as "mon-fri 08:00-18:00"`, r.spans) {
 				hours.Weekly = append(hours.Weekly, spans...)
 			}
@@ -32,7 +30,7 @@ func (r *reader) hours(n ast.Node) *policy.Hours {
 var wholeHourOffset = text.LazyRegexp(`^([+-][0-9]{2}):00$`)
 
 // zone reads the name of a time zone, or an offset in whole hours. An unknown zone would lock every user out.
-func (r *reader) zone(n ast.Node) string {
+func (r *reader) zone(n *node) string {
 	written, is := r.text(n, "zone")
 	name := written
 	if offset := wholeHourOffset().FindStringSubmatch(written); offset != nil {
@@ -47,7 +45,7 @@ func (r *reader) zone(n ast.Node) string {
 	return name
 }
 
-func (r *reader) spans(n ast.Node) []policy.Span {
+func (r *reader) spans(n *node) []policy.Span {
 	written, is := r.text(n, "each of weekly")
 	if !is {
 		return nil

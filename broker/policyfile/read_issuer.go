@@ -5,8 +5,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -28,7 +26,7 @@ func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
 	var i policy.Issuer
 	r.object(e.Value, "an identity provider", nil,
 		r.textField("url", true, &i.URL),
-		field{"keys", true, func(n ast.Node) { i.KeysURL, i.Keys = r.issuerKeys(n) }},
+		field{"keys", true, func(n *node) { i.KeysURL, i.Keys = r.issuerKeys(n) }},
 		fieldOf("ca", false, &i.CA, r.certificates),
 		scalarField("client", false, &i.Client, r.typed),
 		scalarField("client_secret", false, &i.ClientSecret, r.typed),
@@ -57,14 +55,12 @@ func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
 }
 
 // typed returns a scalar exactly as it was written, so that values such as 007, 1.10 and true stay strings.
-func (r *reader) typed(n ast.Node, what string) string {
-	switch n.(type) {
-	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
-	default:
-		r.Report(n, "%s must be a single value, not %s", what, yamlfile.KindOf(n))
+func (r *reader) typed(n *node, what string) string {
+	if !n.Is(yamlfile.Text, yamlfile.Number, yamlfile.Bool) {
+		r.Report(n, "%s must be a single value, not %s", what, n.Kind)
 		return ""
 	}
-	written := n.GetToken().Value
+	written := n.Text
 	if written == "" {
 		r.Report(n, "%s is empty", what)
 	}
@@ -85,8 +81,8 @@ func parseDomain(written string) (string, error) {
 	return written, nil
 }
 
-func (r *reader) groupsClaim(n ast.Node) string {
-	if _, is := n.(*ast.SequenceNode); is {
+func (r *reader) groupsClaim(n *node) string {
+	if n.Is(yamlfile.List) {
 		r.Report(n, "groups must be the name of the claim that lists a user's groups; the groups themselves "+
 			"go into roles, such as corp:dba")
 		return ""
@@ -94,10 +90,10 @@ func (r *reader) groupsClaim(n ast.Node) string {
 	return r.typed(n, "groups")
 }
 
-func (r *reader) claims(n ast.Node) map[string]string {
+func (r *reader) claims(n *node) map[string]string {
 	claims := map[string]string{}
 	r.eachKey(n, "claims", func(e yamlfile.Pair) {
-		if _, is := e.Value.(*ast.MappingNode); is {
+		if e.Value.Is(yamlfile.Mapping) {
 			r.ReportAt(e.At, "claim %q must be a single value: refer to a nested claim by its path, such as a.b", yamlfile.Shorten(e.Key))
 			return
 		}
@@ -108,16 +104,16 @@ func (r *reader) claims(n ast.Node) map[string]string {
 
 // factorClaims reads the claims that indicate MFA, such as {amr: [mfa, hwk]}. A single value may be written without a
 // list.
-func (r *reader) factorClaims(n ast.Node) map[string][]string {
-	if _, is := n.(*ast.MappingNode); !is {
+func (r *reader) factorClaims(n *node) map[string][]string {
+	if !n.Is(yamlfile.Mapping) {
 		r.Report(n, "second_factor of an identity provider must be claims with their values, such as {amr: "+
-			"[mfa]}, not %s", yamlfile.KindOf(n))
+			"[mfa]}, not %s", n.Kind)
 		return nil
 	}
 	claims := map[string][]string{}
 	r.eachKey(n, "second_factor", func(e yamlfile.Pair) {
-		value := func(n ast.Node) string { return r.typed(n, "a value of "+yamlfile.Shorten(e.Key)) }
-		if _, is := e.Value.(*ast.SequenceNode); is {
+		value := func(n *node) string { return r.typed(n, "a value of "+yamlfile.Shorten(e.Key)) }
+		if e.Value.Is(yamlfile.List) {
 			claims[e.Key] = items(r, e.Value, yamlfile.Shorten(e.Key), "values", value)
 		} else {
 			claims[e.Key] = []string{value(e.Value)}
@@ -127,11 +123,11 @@ func (r *reader) factorClaims(n ast.Node) map[string][]string {
 }
 
 // since reads the "since" key, and reports whether the login time comes from the iat claim instead of auth_time.
-func (r *reader) since(n ast.Node) bool {
+func (r *reader) since(n *node) bool {
 	return oneOf(r, n, "since", "auth_time", "iat") == "iat"
 }
 
-func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
+func (r *reader) machines(n *node) map[statement.Person]policy.Machine {
 	machines := map[statement.Person]policy.Machine{}
 	r.eachKey(n, "machines", func(e yamlfile.Pair) {
 		name, err := statement.ParsePerson(e.Key)
@@ -157,7 +153,7 @@ func (r *reader) subject(e yamlfile.Pair) string {
 }
 
 // auditors reads the list of auditors and splits it into users and directory groups.
-func (r *reader) auditors(n ast.Node) (people []statement.Person, groups []policy.Name) {
+func (r *reader) auditors(n *node) (people []statement.Person, groups []policy.Name) {
 	names := textList(r, n, "auditors", func(written string) (policy.Name, error) {
 		if _, inDirectory := policy.Name(written).Issuer(); inDirectory {
 			return policy.Name(written), nil

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/lib/yamlfile"
@@ -21,7 +20,7 @@ var (
 	notYetInRole   = []string{"reauthenticate", "extend", "ceiling", "until"}
 )
 
-func (r *reader) policy(root ast.Node) File {
+func (r *reader) policy(root *node) File {
 	file := File{Lifetime: Lifetime}
 	d := &file.Document
 	d.Kind = statement.KindPolicy
@@ -29,7 +28,7 @@ func (r *reader) policy(root ast.Node) File {
 	r.object(root, "the policy", notYetInFile,
 		field{"version", false, r.version},
 		r.textField("name", false, &d.Name),
-		field{"expires", false, func(n ast.Node) {
+		field{"expires", false, func(n *node) {
 			file.Lifetime = r.lifetime(n)
 			file.HasLifetime = true
 		}},
@@ -40,7 +39,7 @@ func (r *reader) policy(root ast.Node) File {
 		fieldOf("stewards", true, &d.Stewards, r.stewards),
 		listField(r, "operators", true, &d.Operators, statement.ParsePerson),
 		scalarField("operator_second_factor", false, &d.OperatorSecondFactor, r.adminFactor),
-		field{"auditors", true, func(n ast.Node) { d.Auditors, d.AuditorGroups = r.auditors(n) }},
+		field{"auditors", true, func(n *node) { d.Auditors, d.AuditorGroups = r.auditors(n) }},
 		listField(r, "blockers", false, &d.Blockers, statement.ParsePerson),
 		mapField(r, "brokers", true, &d.Brokers, statement.ParseBrokerName, r.broker),
 		mapField(r, "pools", false, &d.Pools, statement.ParsePoolName, r.pool),
@@ -53,7 +52,7 @@ func (r *reader) policy(root ast.Node) File {
 		fieldOf("daily_budget", false, &d.DailyBudget, r.dailyBudget),
 		parsedField(r, "page", false, &d.Page, policy.ParseApprovalServer),
 		fieldOf("archive", false, &d.Archive, r.archive),
-		field{"host_labels", false, func(n ast.Node) {
+		field{"host_labels", false, func(n *node) {
 			d.HostLabels = r.hostLabels(n)
 			file.HasHostLabels = true
 		}},
@@ -66,14 +65,14 @@ func (r *reader) policy(root ast.Node) File {
 	return file
 }
 
-func (r *reader) version(n ast.Node) {
-	if _, isNumber := n.(*ast.IntegerNode); !isNumber || n.GetToken().Value != "1" {
+func (r *reader) version(n *node) {
+	if n.Kind != yamlfile.Number || n.Text != "1" {
 		r.Report(n, "version is the format of this file and is always 1, whichever release or features you use: "+
 			"write version: 1, or leave it out")
 	}
 }
 
-func (r *reader) lifetime(n ast.Node) statement.Seconds {
+func (r *reader) lifetime(n *node) statement.Seconds {
 	lifetime := r.duration(n, "expires")
 	if lifetime > 366*statement.Day {
 		r.Report(n, "expires must be at most 366d from signing")
@@ -81,7 +80,7 @@ func (r *reader) lifetime(n ast.Node) statement.Seconds {
 	return lifetime
 }
 
-func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
+func (r *reader) people(n *node) map[statement.Person]policy.PersonEntry {
 	people := map[statement.Person]policy.PersonEntry{}
 	public := keyFrom("the line of ~/.ssh/id_ed25519.pub")
 	r.eachKey(n, "people", func(e yamlfile.Pair) {
@@ -142,7 +141,7 @@ func parseKey(written string) (statement.Key, error) {
 	return statement.ParseKey(string(key))
 }
 
-func (r *reader) groups(n ast.Node) map[policy.GroupName][]statement.Person {
+func (r *reader) groups(n *node) map[policy.GroupName][]statement.Person {
 	groups := map[policy.GroupName][]statement.Person{}
 	r.eachKey(n, "groups", func(e yamlfile.Pair) {
 		groups[policy.GroupName(e.Key)] = textList(r, e.Value, "group "+e.Key, statement.ParsePerson)
@@ -150,7 +149,7 @@ func (r *reader) groups(n ast.Node) map[policy.GroupName][]statement.Person {
 	return groups
 }
 
-func (r *reader) stewards(n ast.Node) policy.Stewards {
+func (r *reader) stewards(n *node) policy.Stewards {
 	var stewards policy.Stewards
 	r.object(n, "stewards", nil,
 		scalarField("threshold", true, &stewards.Threshold, r.number),
@@ -163,23 +162,18 @@ func (r *reader) stewards(n ast.Node) policy.Stewards {
 
 // mergeBrokers merges repeated top-level "brokers" keys into the first one. pim-brokerd init prints that key with each
 // broker, and users append its output to the file. A broker that is listed twice is still an error.
-func mergeBrokers(root ast.Node) {
-	top, is := root.(*ast.MappingNode)
-	if !is {
-		return
-	}
-
-	var first *ast.MappingNode
-	top.Values = slices.DeleteFunc(top.Values, func(pair *ast.MappingValueNode) bool {
-		brokers, is := pair.Value.(*ast.MappingNode)
-		if !is || !sameText(pair.Key, "brokers") {
+func mergeBrokers(root *node) {
+	var first *node
+	root.Items = slices.DeleteFunc(root.Items, func(pair *node) bool {
+		brokers := pair.Value
+		if !brokers.Is(yamlfile.Mapping) || !sameText(pair.Key, "brokers") {
 			return false
 		}
 		if first == nil {
 			first = brokers
 			return false
 		}
-		first.Values = append(first.Values, brokers.Values...)
+		first.Items = append(first.Items, brokers.Items...)
 		return true
 	})
 }
@@ -197,7 +191,7 @@ func (r *reader) broker(e yamlfile.Pair) policy.Broker {
 }
 
 // console reads the "console" key, whose only valid value is "refuse".
-func (r *reader) console(n ast.Node) policy.ConsoleMode {
+func (r *reader) console(n *node) policy.ConsoleMode {
 	written, is := r.text(n, "console")
 	if is && policy.ConsoleMode(written) != policy.ConsoleRefuses {
 		r.Report(n, "console must be refuse, not %q: leave it out to let root's password work on the console",
@@ -206,7 +200,7 @@ func (r *reader) console(n ast.Node) policy.ConsoleMode {
 	return policy.ConsoleMode(written)
 }
 
-func (r *reader) breakglass(n ast.Node) *policy.Breakglass {
+func (r *reader) breakglass(n *node) *policy.Breakglass {
 	b := &policy.Breakglass{Longest: policy.BreakglassLongest, Delay: policy.BreakglassDelay}
 	r.object(n, "breakglass", nil,
 		scalarField("needed", true, &b.Needed, r.number),
@@ -222,14 +216,14 @@ func (r *reader) custodian(e yamlfile.Pair) (key statement.Key) {
 	return key
 }
 
-func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
+func (r *reader) alerts(n *node) map[policy.AlertRule]policy.AlertSetting {
 	settings := map[policy.AlertRule]policy.AlertSetting{}
 	r.eachKey(n, "alerts", func(e yamlfile.Pair) {
 		rule := policy.AlertRule(e.Key)
 		set := policy.AlertSetting{}
 		r.object(e.Value, "an alert, such as {severity: off},", nil,
 			fieldOf("severity", false, &set.Severity, r.severity),
-			field{"threshold", false, func(n ast.Node) {
+			field{"threshold", false, func(n *node) {
 				if rule.HasDuration() {
 					set.Threshold = int(r.duration(n, "threshold"))
 				} else if slices.Contains(policy.AlertRules(), rule) {
@@ -245,8 +239,8 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 }
 
 // severity reads an alert's severity. It accepts "false" for "off", because PyYAML rewrites "off" that way.
-func (r *reader) severity(n ast.Node) (severity policy.Severity) {
-	if n.GetToken().Value == "false" {
+func (r *reader) severity(n *node) (severity policy.Severity) {
+	if n.Text == "false" {
 		return policy.Off
 	}
 	parseInto(r, n, "severity", &severity, policy.ParseSeverity)

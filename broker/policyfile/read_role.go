@@ -6,8 +6,6 @@ import (
 	"strings"
 	_ "time/tzdata" // embedded, so that parsing a zone's name does not need this machine's time zone files
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -16,11 +14,11 @@ import (
 func (r *reader) role(e yamlfile.Pair) policy.Role {
 	n := e.Value
 	var role policy.Role
-	given := map[string]ast.Node{}
+	given := map[string]*node{}
 	fields := make([]field, len(roleFields))
 	applies := func(f roleField) bool { return !f.forHosts || nodeAt(n, "admin") == nil }
 	for i, f := range roleFields {
-		fields[i] = field{f.key, f.required && applies(f), func(n ast.Node) { given[f.key] = n; f.read(r, n, &role) }}
+		fields[i] = field{f.key, f.required && applies(f), func(n *node) { given[f.key] = n; f.read(r, n, &role) }}
 	}
 
 	r.object(n, "a role", notYetInRole, fields...)
@@ -35,13 +33,13 @@ func (r *reader) role(e yamlfile.Pair) policy.Role {
 // anyName accepts any string. Document.Check later verifies that it names a group or a user.
 func anyName(written string) (policy.Name, error) { return policy.Name(written), nil }
 
-func (r *reader) selector(n ast.Node) policy.Selector {
+func (r *reader) selector(n *node) policy.Selector {
 	var selector policy.Selector
-	if word, is := n.(*ast.StringNode); is {
-		if word.Value != "any" {
-			r.Report(n, "hosts must be any, {names: […]} or {labels: {…}}, not %q", yamlfile.Shorten(word.Value))
+	if n.Is(yamlfile.Text) {
+		if n.Text != "any" {
+			r.Report(n, "hosts must be any, {names: […]} or {labels: {…}}, not %q", yamlfile.Shorten(n.Text))
 		}
-		selector.Any = word.Value == "any"
+		selector.Any = n.Text == "any"
 		return selector
 	}
 	r.object(n, "hosts", nil,
@@ -51,13 +49,13 @@ func (r *reader) selector(n ast.Node) policy.Selector {
 	return selector
 }
 
-func (r *reader) labels(n ast.Node) map[string]string {
+func (r *reader) labels(n *node) map[string]string {
 	labels := map[string]string{}
 	r.eachKey(n, "labels", func(e yamlfile.Pair) { labels[e.Key], _ = r.text(e.Value, "label "+e.Key) })
 	return labels
 }
 
-func (r *reader) sudo(n ast.Node) []policy.SudoRule {
+func (r *reader) sudo(n *node) []policy.SudoRule {
 	rules := []policy.SudoRule{}
 	for _, item := range r.sequence(n, "sudo", "of {as: ACCOUNT, commands: […]}") {
 		var rule policy.SudoRule
@@ -70,11 +68,11 @@ func (r *reader) sudo(n ast.Node) []policy.SudoRule {
 	return rules
 }
 
-func (r *reader) offline(n ast.Node) policy.Offline {
-	if word, is := n.(*ast.StringNode); is {
-		mode := policy.OfflineMode(word.Value)
+func (r *reader) offline(n *node) policy.Offline {
+	if n.Is(yamlfile.Text) {
+		mode := policy.OfflineMode(n.Text)
 		if mode != policy.OfflineStrict && mode != policy.OfflineWindow {
-			r.Report(n, "offline must be strict, {grace: DURATION} or window, not %q", yamlfile.Shorten(word.Value))
+			r.Report(n, "offline must be strict, {grace: DURATION} or window, not %q", yamlfile.Shorten(n.Text))
 		}
 		return policy.Offline{Mode: mode}
 	}
@@ -83,7 +81,7 @@ func (r *reader) offline(n ast.Node) policy.Offline {
 	return offline
 }
 
-func (r *reader) onAlert(n ast.Node) map[policy.AlertRule]policy.AlertAction {
+func (r *reader) onAlert(n *node) map[policy.AlertRule]policy.AlertAction {
 	actions := map[policy.AlertRule]policy.AlertAction{}
 	r.eachKey(n, "on_alert", func(e yamlfile.Pair) {
 		written, _ := r.text(e.Value, e.Key)
@@ -92,13 +90,13 @@ func (r *reader) onAlert(n ast.Node) map[policy.AlertRule]policy.AlertAction {
 	return actions
 }
 
-func (r *reader) eligibilityReview(n ast.Node) *policy.EligibilityReview {
+func (r *reader) eligibilityReview(n *node) *policy.EligibilityReview {
 	review := &policy.EligibilityReview{}
 	r.object(n, "review", nil,
 		scalarField("every", true, &review.Every, r.duration),
 		scalarField("within", false, &review.Within, r.duration),
 		listField(r, "by", true, &review.By, anyName),
-		field{"silence", true, func(n ast.Node) {
+		field{"silence", true, func(n *node) {
 			written, is := r.text(n, "silence")
 			review.SilenceRemoves = written == "remove"
 			if is && written != review.Silence() {
@@ -110,16 +108,16 @@ func (r *reader) eligibilityReview(n ast.Node) *policy.EligibilityReview {
 	return review
 }
 
-func (r *reader) unixGroups(n ast.Node) []policy.UnixGroup {
+func (r *reader) unixGroups(n *node) []policy.UnixGroup {
 	list := textList(r, n, "groups", policy.ParseUnixGroup)
-	if _, is := n.(*ast.SequenceNode); is && len(list) == 0 && r.Problems() == 0 {
+	if n.Is(yamlfile.List) && len(list) == 0 && r.Problems() == 0 {
 		r.Report(n, "groups is empty: leave it out")
 	}
 	return list
 }
 
 // onFinding reads the "on_finding" key, whose only valid value is "withhold".
-func (r *reader) onFinding(n ast.Node) policy.OnFinding {
+func (r *reader) onFinding(n *node) policy.OnFinding {
 	written, is := r.text(n, "on_finding")
 	if is && policy.OnFinding(written) != policy.OnFindingWithhold {
 		r.Report(n, "on_finding must be withhold, not %q: leave it out to let grants continue",
@@ -132,17 +130,16 @@ func (r *reader) onFinding(n ast.Node) policy.OnFinding {
 func anyText(written string) (string, error) { return written, nil }
 
 // items reads a list whose members are not plain text.
-func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) T) []T {
-	sequence, is := n.(*ast.SequenceNode)
-	if !is {
-		r.Report(n, "%s must be a list of %s, not %s", what, shape, yamlfile.KindOf(n))
+func items[T any](r *reader, n *node, what, shape string, one func(*node) T) []T {
+	if n.Kind != yamlfile.List {
+		r.Report(n, "%s must be a list of %s, not %s", what, shape, n.Kind)
 		return nil
 	}
-	if len(sequence.Values) == 0 {
+	if len(n.Items) == 0 {
 		r.Report(n, "%s is empty: add at least one item", what)
 	}
 	var list []T
-	for _, item := range sequence.Values {
+	for _, item := range n.Items {
 		list = append(list, one(item))
 	}
 	return list
@@ -150,11 +147,11 @@ func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) 
 
 // eligible reads plain names, and mappings such as {who: b, until: …} that limit eligibility to a period or to certain
 // hosts.
-func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
+func (r *reader) eligible(n *node) ([]policy.Name, []policy.Eligibility) {
 	names := []policy.Name{}
 	var dated []policy.Eligibility
 	for _, item := range r.sequence(n, "eligible", "such as [a, {who: b, until: 2027-01-31}]") {
-		if _, is := item.(*ast.MappingNode); is {
+		if item.Is(yamlfile.Mapping) {
 			dated = append(dated, r.eligibility(item))
 			continue
 		}
@@ -172,24 +169,24 @@ func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
 	return names, dated
 }
 
-func (r *reader) active(n ast.Node) []policy.Eligibility {
+func (r *reader) active(n *node) []policy.Eligibility {
 	return items(r, n, "active", "names and {who: backup, hosts: {names: [db1]}}",
-		func(item ast.Node) policy.Eligibility {
-			if word, is := item.(*ast.StringNode); is {
-				return policy.Eligibility{Who: policy.Name(word.Value)}
+		func(item *node) policy.Eligibility {
+			if item.Is(yamlfile.Text) {
+				return policy.Eligibility{Who: policy.Name(item.Text)}
 			}
 			return r.eligibility(item)
 		})
 }
 
-func (r *reader) eligibility(n ast.Node) policy.Eligibility {
+func (r *reader) eligibility(n *node) policy.Eligibility {
 	var e policy.Eligibility
-	if pair, is := n.(*ast.MappingNode); is && len(pair.Values) == 1 {
-		key := pair.Values[0].Key.GetToken().Value
-		value := pair.Values[0].Value
-		if _, isText := value.(*ast.StringNode); isText && !slices.Contains([]string{"who", "from", "until", "hosts"}, key) {
+	if n.Kind == yamlfile.Mapping && len(n.Items) == 1 {
+		key := n.Items[0].Key.Text
+		value := n.Items[0].Value
+		if value.Kind == yamlfile.Text && !slices.Contains([]string{"who", "from", "until", "hosts"}, key) {
 			r.Report(n, "write {who: NAME, …}, or write an SSO group without a space: %q",
-				yamlfile.Shorten(key+":"+value.GetToken().Value))
+				yamlfile.Shorten(key+":"+value.Text))
 			return e
 		}
 	}
@@ -198,21 +195,21 @@ func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 		parsedField(r, "who", true, &e.Who, anyName),
 		scalarField("from", false, &e.From, r.instant),
 		scalarField("until", false, &e.Until, r.end),
-		field{"hosts", false, func(n ast.Node) { hosts := r.selector(n); e.Hosts = &hosts }},
+		field{"hosts", false, func(n *node) { hosts := r.selector(n); e.Hosts = &hosts }},
 	)
 	return e
 }
 
 // approvals reads the word "none", a single {count, from} mapping, or a list of such mappings that must all be met.
-func (r *reader) approvals(n ast.Node) (policy.Approvals, []policy.Part) {
-	switch node := n.(type) {
-	case *ast.StringNode:
-		if node.Value != "none" {
+func (r *reader) approvals(n *node) (policy.Approvals, []policy.Part) {
+	switch n.Kind {
+	case yamlfile.Text:
+		if n.Text != "none" {
 			r.Report(n, "approvals must be none, {count: N, from: […]} or a list of those, not %q",
-				yamlfile.Shorten(node.Value))
+				yamlfile.Shorten(n.Text))
 		}
-		return policy.Approvals{None: node.Value == "none"}, nil
-	case *ast.SequenceNode:
+		return policy.Approvals{None: n.Text == "none"}, nil
+	case yamlfile.List:
 		parts := items(r, n, "approvals", "{count: N, from: […]}", r.part)
 		if len(parts) == 0 {
 			return policy.Approvals{}, nil
@@ -220,18 +217,18 @@ func (r *reader) approvals(n ast.Node) (policy.Approvals, []policy.Part) {
 		return policy.Approvals{Count: parts[0].Count, From: parts[0].From}, parts[1:]
 	}
 
-	if _, is := n.(*ast.MappingNode); !is {
-		r.Report(n, "approvals must be none, {count: N, from: […]} or a list of those, not %s", yamlfile.KindOf(n))
+	if !n.Is(yamlfile.Mapping) {
+		r.Report(n, "approvals must be none, {count: N, from: […]} or a list of those, not %s", n.Kind)
 		return policy.Approvals{}, nil
 	}
 	part := r.part(n)
 	return policy.Approvals{Count: part.Count, From: part.From}, nil
 }
 
-func (r *reader) part(n ast.Node) policy.Part {
+func (r *reader) part(n *node) policy.Part {
 	var part policy.Part
-	if _, is := n.(*ast.MappingNode); !is {
-		r.Report(n, "each of approvals must be {count: N, from: […]}, not %s", yamlfile.KindOf(n))
+	if !n.Is(yamlfile.Mapping) {
+		r.Report(n, "each of approvals must be {count: N, from: […]}, not %s", n.Kind)
 		return part
 	}
 	r.object(n, "approvals", nil,
@@ -241,7 +238,7 @@ func (r *reader) part(n ast.Node) policy.Part {
 	return part
 }
 
-func (r *reader) fallback(n ast.Node) policy.Fallback {
+func (r *reader) fallback(n *node) policy.Fallback {
 	var fallback policy.Fallback
 	r.object(n, "a fallback", nil,
 		scalarField("after", true, &fallback.After, r.duration),
@@ -250,8 +247,8 @@ func (r *reader) fallback(n ast.Node) policy.Fallback {
 	return fallback
 }
 
-func (r *reader) secondFactor(n ast.Node) policy.Factors {
-	if _, is := n.(*ast.MappingNode); !is {
+func (r *reader) secondFactor(n *node) policy.Factors {
+	if !n.Is(yamlfile.Mapping) {
 		return policy.Factors{Ask: r.factor(n, "second_factor")}
 	}
 	var factors policy.Factors
@@ -268,13 +265,13 @@ func (r *reader) secondFactor(n ast.Node) policy.Factors {
 
 // completeSecondFactor handles the short form, such as "second_factor: totp". That form applies to requesters, and also
 // to approvers if the role needs approval.
-func completeSecondFactor(role *policy.Role, given ast.Node) {
-	if _, oneWord := given.(*ast.StringNode); oneWord && !role.NeedsNoApproval() {
+func completeSecondFactor(role *policy.Role, given *node) {
+	if given.Is(yamlfile.Text) && !role.NeedsNoApproval() {
 		role.Factors.Approve = role.Factors.Ask
 	}
 }
 
-func (r *reader) factor(n ast.Node, what string) policy.FactorKind {
+func (r *reader) factor(n *node, what string) policy.FactorKind {
 	return factorNamed(oneOf(r, n, what, "none", policy.SecurityKey, policy.TOTP, policy.SignInFactor))
 }
 
@@ -286,9 +283,9 @@ func factorNamed(word policy.FactorKind) policy.FactorKind {
 	return word
 }
 
-func (r *reader) reason(n ast.Node) int {
+func (r *reader) reason(n *node) int {
 	least := 0
-	r.object(n, "reason", nil, field{"least", true, func(n ast.Node) {
+	r.object(n, "reason", nil, field{"least", true, func(n *node) {
 		least = r.number(n, "least")
 		if least == 0 {
 			r.Report(n, "least must be at least 1: leave reason out to accept any length")
@@ -298,15 +295,15 @@ func (r *reader) reason(n ast.Node) int {
 }
 
 // boolean reads true or false.
-func (r *reader) boolean(n ast.Node, what string) bool {
-	if scalar, is := n.(*ast.BoolNode); is {
-		return scalar.Value
+func (r *reader) boolean(n *node, what string) bool {
+	if n.Kind == yamlfile.Bool {
+		return n.IsTrue()
 	}
 	r.Report(n, "%s must be true or false", what)
 	return false
 }
 
-func (r *reader) ticket(n ast.Node) string {
+func (r *reader) ticket(n *node) string {
 	pattern, is := r.text(n, "ticket")
 	if is && pattern == "" {
 		r.Report(n, "ticket is empty: leave it out")
@@ -314,7 +311,7 @@ func (r *reader) ticket(n ast.Node) string {
 	return pattern
 }
 
-func (r *reader) budget(n ast.Node) policy.Budget {
+func (r *reader) budget(n *node) policy.Budget {
 	time, per, _ := strings.Cut(textOf(n), " per ")
 	var b policy.Budget
 	var fits, also bool
@@ -329,7 +326,7 @@ func (r *reader) budget(n ast.Node) policy.Budget {
 	return b
 }
 
-func (r *reader) hook(n ast.Node) *policy.Hook {
+func (r *reader) hook(n *node) *policy.Hook {
 	hook := &policy.Hook{}
 	r.object(n, "a hook", nil,
 		r.textField("url", true, &hook.URL),
@@ -338,9 +335,9 @@ func (r *reader) hook(n ast.Node) *policy.Hook {
 	return hook
 }
 
-func (r *reader) networks(n ast.Node) []string {
+func (r *reader) networks(n *node) []string {
 	list := textList(r, n, "networks", anyText)
-	if _, is := n.(*ast.SequenceNode); is && len(list) == 0 {
+	if n.Is(yamlfile.List) && len(list) == 0 {
 		r.Report(n, "networks is empty: leave it out")
 	}
 	return list

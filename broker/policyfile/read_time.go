@@ -5,15 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/statement"
 )
 
 // duration reads "90s", "15m", "1h30m" or "90d".
-func (r *reader) duration(n ast.Node, what string) statement.Seconds {
+func (r *reader) duration(n *node, what string) statement.Seconds {
 	length, fits := parseDuration(textOf(n))
 	if !fits {
 		r.Report(n, "%s must be a duration such as 90s, 15m, 1h30m or 7d", what)
@@ -28,12 +26,12 @@ func parseDuration(written string) (length statement.Seconds, fits bool) {
 }
 
 // instant reads a time with its offset from UTC. A date alone means the start of that day in UTC.
-func (r *reader) instant(n ast.Node, what string) statement.Time {
+func (r *reader) instant(n *node, what string) statement.Time {
 	return r.timeOrDate(n, what, 0, "start")
 }
 
 // end reads the end of a period. It is like instant, except that a date alone means the end of that day.
-func (r *reader) end(n ast.Node, what string) statement.Time {
+func (r *reader) end(n *node, what string) statement.Time {
 	return r.timeOrDate(n, what, 24*time.Hour, "end")
 }
 
@@ -43,7 +41,7 @@ var timeForm = text.LazyRegexp(`^(\d{4}-\d\d-\d\d)[T ](\d\d?:\d\d)(:\d\d)? ?(Z|U
 // timeOrDate reads either a full time with its zone, or just a date. For a date, intoDay is added to midnight UTC: 0
 // gives the start of that day, and 24 hours its end. The local time zone is never used, so that a file gives the same
 // signed policy on every computer.
-func (r *reader) timeOrDate(n ast.Node, what string, intoDay time.Duration, edge string) statement.Time {
+func (r *reader) timeOrDate(n *node, what string, intoDay time.Duration, edge string) statement.Time {
 	written, is := r.text(n, what)
 	if !is {
 		return 0

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"filippo.io/age"
-	"github.com/goccy/go-yaml/ast"
 
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -17,7 +17,7 @@ const defaultKeep = 400 * statement.Day
 // recordField is the roleFields entry for a role's "record" key.
 var recordField = roleField{
 	key:   "record",
-	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Record = r.record(n) },
+	read:  func(r *reader, n *node, role *policy.Role) { role.Record = r.record(n) },
 	write: func(_ style, r policy.Role) string { return string(r.Record) },
 	diff: func(c roleChange) {
 		before := c.before.Record
@@ -46,18 +46,18 @@ func Recorded(record policy.Record) string {
 		when(record == policy.RecordRequired, "; a session that cannot be recorded is refused")
 }
 
-func (r *reader) record(n ast.Node) policy.Record {
-	if flag, is := n.(*ast.BoolNode); is {
-		return policy.Record(when(flag.Value, string(policy.RecordOn)))
+func (r *reader) record(n *node) policy.Record {
+	if n.Kind == yamlfile.Bool {
+		return policy.Record(when(n.IsTrue(), string(policy.RecordOn)))
 	}
-	if word, is := n.(*ast.StringNode); is && policy.Record(word.Value) == policy.RecordRequired {
+	if policy.Record(textOf(n)) == policy.RecordRequired {
 		return policy.RecordRequired
 	}
 	r.Report(n, "record must be true, false or required")
 	return policy.RecordNone
 }
 
-func (r *reader) recordings(n ast.Node) *policy.Recordings {
+func (r *reader) recordings(n *node) *policy.Recordings {
 	recordings := &policy.Recordings{Keep: defaultKeep}
 	r.object(n, "recordings", nil,
 		listField(r, "recipients", true, &recordings.Recipients, parseRecipient),

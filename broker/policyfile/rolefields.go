@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -24,10 +22,10 @@ type roleField struct {
 	// auditor, the field is not required, gets no default and is not explained.
 	forHosts bool
 
-	read func(r *reader, value ast.Node, into *policy.Role)
+	read func(r *reader, value *node, into *policy.Role)
 	// complete fills in the field's defaults after all of the role's keys have been read. The "given" argument is the
 	// field's YAML value, or nil if the file leaves the field out.
-	complete func(role *policy.Role, given ast.Node)
+	complete func(role *policy.Role, given *node)
 	write    func(style, policy.Role) string // returns the YAML value, or "" to omit the key
 	diff     func(roleChange)
 	gives    func(policy.Role) []string    // for a field that gives access: what the holder may do
@@ -46,7 +44,7 @@ var defaultOffline = policy.Offline{Mode: policy.OfflineGrace, Grace: 900}
 var roleFields = []roleField{
 	{
 		key: "hosts", required: true, forHosts: true,
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Hosts = r.selector(n) },
+		read:  func(r *reader, n *node, role *policy.Role) { role.Hosts = r.selector(n) },
 		write: func(s style, r policy.Role) string { return s.selector(r.Hosts) },
 		diff: diffValue("applies to %s", "applies to no host",
 			func(r policy.Role) string { return r.Hosts.Describe() }),
@@ -54,7 +52,7 @@ var roleFields = []roleField{
 	},
 	{
 		key: "accounts",
-		read: func(r *reader, n ast.Node, role *policy.Role) {
+		read: func(r *reader, n *node, role *policy.Role) {
 			role.Accounts = textList(r, n, "accounts", statement.ParseAccount)
 		},
 		write: func(s style, r policy.Role) string { return flowList(s, r.Accounts) },
@@ -68,14 +66,14 @@ var roleFields = []roleField{
 	},
 	{
 		key:   "sudo",
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Sudo = r.sudo(n) },
+		read:  func(r *reader, n *node, role *policy.Role) { role.Sudo = r.sudo(n) },
 		write: style.sudo,
 		diff:  roleChange.sudo,
 		gives: givesSudo,
 	},
 	{
 		key: "sudo_from",
-		read: func(r *reader, n ast.Node, role *policy.Role) {
+		read: func(r *reader, n *node, role *policy.Role) {
 			parseInto(r, n, "sudo_from", &role.SudoFrom, statement.ParseAccount)
 		},
 		write: func(s style, r policy.Role) string { return when(r.SudoFrom != "", scalar(s, r.SudoFrom)) },
@@ -84,21 +82,21 @@ var roleFields = []roleField{
 	},
 	{
 		key: "eligible", people: "eligible",
-		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Eligible, role.Dated = r.eligible(n) },
+		read:    func(r *reader, n *node, role *policy.Role) { role.Eligible, role.Dated = r.eligible(n) },
 		write:   style.eligible,
 		diff:    roleChange.eligible,
 		explain: func(q Query, _ policy.Role) Rule { return q.Eligibility() },
 	},
 	{
 		key: "approvals", required: true, people: "from",
-		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Approvals, role.And = r.approvals(n) },
+		read:    func(r *reader, n *node, role *policy.Role) { role.Approvals, role.And = r.approvals(n) },
 		write:   style.approvals,
 		diff:    diffValue("requires %s", "lists no approvers", describeQuorum),
 		explain: func(q Query, _ policy.Role) Rule { return q.Approvals() },
 	},
 	{
 		key: "longest", required: true,
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Longest = r.duration(n, "longest") },
+		read:  func(r *reader, n *node, role *policy.Role) { role.Longest = r.duration(n, "longest") },
 		write: func(_ style, r policy.Role) string { return duration(r.Longest) },
 		diff: diffValue("lasts at most %s", "has no maximum duration",
 			func(r policy.Role) string { return duration(r.Longest) }),
@@ -106,8 +104,8 @@ var roleFields = []roleField{
 	},
 	{
 		key:      "default",
-		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Default = r.duration(n, "default") },
-		complete: func(r *policy.Role, _ ast.Node) { r.Default = cmp.Or(r.Default, min(defaultWindow, r.Longest)) },
+		read:     func(r *reader, n *node, role *policy.Role) { role.Default = r.duration(n, "default") },
+		complete: func(r *policy.Role, _ *node) { r.Default = cmp.Or(r.Default, min(defaultWindow, r.Longest)) },
 		write:    func(_ style, r policy.Role) string { return duration(r.Default) },
 		diff: diffValue("lasts by default %s", "has no default duration",
 			func(r policy.Role) string { return duration(r.Default) }),
@@ -115,8 +113,8 @@ var roleFields = []roleField{
 	},
 	{
 		key:      "pending",
-		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Pending = r.duration(n, "pending") },
-		complete: func(r *policy.Role, _ ast.Node) { r.Pending = cmp.Or(r.Pending, defaultPending) },
+		read:     func(r *reader, n *node, role *policy.Role) { role.Pending = r.duration(n, "pending") },
+		complete: func(r *policy.Role, _ *node) { r.Pending = cmp.Or(r.Pending, defaultPending) },
 		write:    func(_ style, r policy.Role) string { return duration(r.Pending) },
 		diff: diffValue("lets a request wait at most %s", "lets no request wait",
 			func(r policy.Role) string { return duration(r.Pending) }),
@@ -126,21 +124,21 @@ var roleFields = []roleField{
 	},
 	{
 		key: "offline", forHosts: true,
-		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Offline = r.offline(n) },
-		complete: func(r *policy.Role, _ ast.Node) { r.Offline = cmp.Or(r.Offline, defaultOffline) },
+		read:     func(r *reader, n *node, role *policy.Role) { role.Offline = r.offline(n) },
+		complete: func(r *policy.Role, _ *node) { r.Offline = cmp.Or(r.Offline, defaultOffline) },
 		write:    style.offline,
 		diff:     diffValue("lets a host that cannot reach a broker start %s", "has no offline mode", describeOffline),
 		explain:  Query.offline,
 	},
 	{
 		key: "active", people: "active", // no diff function: changes are reported together with "eligible"
-		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Active = r.active(n) },
+		read:    func(r *reader, n *node, role *policy.Role) { role.Active = r.active(n) },
 		write:   style.active,
 		explain: Query.active,
 	},
 	{
 		key: "fallback", people: "from", // needs no explain function, because the one for "approvals" covers fallbacks
-		read: func(r *reader, n ast.Node, role *policy.Role) {
+		read: func(r *reader, n *node, role *policy.Role) {
 			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
 		},
 		write: style.fallback,
@@ -148,7 +146,7 @@ var roleFields = []roleField{
 	},
 	{
 		key: "second_factor", onlyBrokers: true, // only brokers check TOTP codes
-		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Factors = r.secondFactor(n) },
+		read:     func(r *reader, n *node, role *policy.Role) { role.Factors = r.secondFactor(n) },
 		complete: completeSecondFactor,
 		write:    style.secondFactor,
 		diff:     roleChange.secondFactor,
@@ -156,7 +154,7 @@ var roleFields = []roleField{
 	},
 	{
 		key:  "reason",
-		read: func(r *reader, n ast.Node, role *policy.Role) { role.ReasonLeast = r.reason(n) },
+		read: func(r *reader, n *node, role *policy.Role) { role.ReasonLeast = r.reason(n) },
 		write: func(_ style, r policy.Role) string {
 			return when(r.ReasonLeast > 0, fmt.Sprintf("{least: %d}", r.ReasonLeast))
 		},
@@ -181,14 +179,14 @@ var roleFields = []roleField{
 	}.field(),
 	{
 		key:     "plain_key",
-		read:    func(r *reader, n ast.Node, role *policy.Role) { role.PlainKey = r.boolean(n, "plain_key") },
+		read:    func(r *reader, n *node, role *policy.Role) { role.PlainKey = r.boolean(n, "plain_key") },
 		write:   func(_ style, r policy.Role) string { return when(r.PlainKey, "true") },
 		diff:    roleChange.openingKeys,
 		explain: Query.plainKey,
 	},
 	{
 		key:   "ticket",
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Ticket = r.ticket(n) },
+		read:  func(r *reader, n *node, role *policy.Role) { role.Ticket = r.ticket(n) },
 		write: func(s style, r policy.Role) string { return when(r.Ticket != "", scalar(s, r.Ticket)) },
 		diff: diffValue("requires a ticket that matches %s", "no longer requires a ticket",
 			func(r policy.Role) string { return r.Ticket }),
@@ -196,21 +194,21 @@ var roleFields = []roleField{
 	},
 	{
 		key: "budget", onlyBrokers: true,
-		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Budget = r.budget(n) },
+		read:    func(r *reader, n *node, role *policy.Role) { role.Budget = r.budget(n) },
 		write:   func(_ style, r policy.Role) string { return budgetText(r) },
 		diff:    diffValue("gives each user at most %s", "no longer has a budget", budgetText),
 		explain: Query.budget,
 	},
 	{
 		key: "hours", onlyBrokers: true,
-		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Hours = r.hours(n) },
+		read:    func(r *reader, n *node, role *policy.Role) { role.Hours = r.hours(n) },
 		write:   style.hours,
 		diff:    diffValue("is limited to the hours %s", "is no longer limited to hours", describeHours),
 		explain: Query.hours,
 	},
 	{
 		key: "networks", onlyBrokers: true,
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Networks = r.networks(n) },
+		read:  func(r *reader, n *node, role *policy.Role) { role.Networks = r.networks(n) },
 		write: func(s style, r policy.Role) string { return flowList(s, r.Networks) },
 		diff: diffValue("is limited to users in the networks %s", "is no longer limited to networks",
 			func(r policy.Role) string { return list(r.Networks) }),
@@ -218,7 +216,7 @@ var roleFields = []roleField{
 	},
 	{
 		key:   "groups",
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Groups = r.unixGroups(n) },
+		read:  func(r *reader, n *node, role *policy.Role) { role.Groups = r.unixGroups(n) },
 		write: func(s style, r policy.Role) string { return flowList(s, r.Groups) },
 		diff:  roleChange.unixGroups,
 		gives: givesUnixGroups,
@@ -231,7 +229,7 @@ var roleFields = []roleField{
 	}.field(),
 	{
 		key: "permit",
-		read: func(r *reader, n ast.Node, role *policy.Role) {
+		read: func(r *reader, n *node, role *policy.Role) {
 			role.Permit = textList(r, n, "permit", policy.ParsePermission)
 		},
 		write: func(s style, r policy.Role) string { return flowList(s, r.Permit) },
@@ -241,7 +239,7 @@ var roleFields = []roleField{
 	},
 	{
 		key:   "on_finding",
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.OnFinding = r.onFinding(n) },
+		read:  func(r *reader, n *node, role *policy.Role) { role.OnFinding = r.onFinding(n) },
 		write: func(_ style, r policy.Role) string { return string(r.OnFinding) },
 		diff: diffValue("acts when a host finds another way to gain privileges: %s", "no longer acts on findings",
 			func(r policy.Role) string { return string(r.OnFinding) }),
@@ -252,14 +250,14 @@ var roleFields = []roleField{
 	},
 	{
 		key: "on_alert", onlyBrokers: true,
-		read:    func(r *reader, n ast.Node, role *policy.Role) { role.OnAlert = r.onAlert(n) },
+		read:    func(r *reader, n *node, role *policy.Role) { role.OnAlert = r.onAlert(n) },
 		write:   style.onAlert,
 		diff:    roleChange.onAlert,
 		explain: Query.onAlert,
 	},
 	{
 		key: "review", people: "by",
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Review = r.eligibilityReview(n) },
+		read:  func(r *reader, n *node, role *policy.Role) { role.Review = r.eligibilityReview(n) },
 		write: style.review,
 		diff:  diffValue("has its eligibility reviewed %s", "no longer has its eligibility reviewed", describeReview),
 		explain: func(_ Query, r policy.Role) Rule {
@@ -268,14 +266,14 @@ var roleFields = []roleField{
 	},
 	{
 		key: "hook", onlyBrokers: true,
-		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Hook = r.hook(n) },
+		read:    func(r *reader, n *node, role *policy.Role) { role.Hook = r.hook(n) },
 		write:   style.hook,
 		diff:    diffValue("calls the hook %s", "no longer calls a hook", describeHook),
 		explain: Query.hook,
 	},
 	{
 		key: "sign_in",
-		read: func(r *reader, n ast.Node, role *policy.Role) {
+		read: func(r *reader, n *node, role *policy.Role) {
 			parseInto(r, n, "sign_in", &role.SignIn, statement.ParseIssuerName)
 		},
 		write:   func(s style, r policy.Role) string { return when(r.SignIn != "", scalar(s, r.SignIn)) },
@@ -284,7 +282,7 @@ var roleFields = []roleField{
 	},
 	{
 		key: "trusts",
-		read: func(r *reader, n ast.Node, role *policy.Role) {
+		read: func(r *reader, n *node, role *policy.Role) {
 			role.Trusts = textList(r, n, "trusts", statement.ParseIssuerName)
 		},
 		write:   func(s style, r policy.Role) string { return flowList(s, r.Trusts) },
@@ -358,7 +356,7 @@ func (f roleFlag) field() roleField {
 	isOn := func(r policy.Role) bool { return *f.value(&r) }
 	return roleField{
 		key:   f.key,
-		read:  func(r *reader, n ast.Node, role *policy.Role) { *f.value(role) = r.boolean(n, f.key) },
+		read:  func(r *reader, n *node, role *policy.Role) { *f.value(role) = r.boolean(n, f.key) },
 		write: func(_ style, r policy.Role) string { return when(isOn(r), "true") },
 		diff: func(c roleChange) {
 			switch {

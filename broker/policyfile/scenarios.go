@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
@@ -111,12 +109,12 @@ type scenarios struct {
 	names []string
 }
 
-func (s *scenarios) file(root ast.Node) Scenarios {
-	var list ast.Node
+func (s *scenarios) file(root *node) Scenarios {
+	var list *node
 	s.object(root, "a scenario file", nil,
 		scalarField("at", false, &s.at, s.instant),
 		mapField(s.reader, "hosts", true, &s.hosts, statement.ParseHostName, s.hostLabels),
-		field{"scenarios", true, func(n ast.Node) { list = n }},
+		field{"scenarios", true, func(n *node) { list = n }},
 	)
 	if list == nil {
 		return Scenarios{}
@@ -138,10 +136,9 @@ func (s *scenarios) hostLabels(e yamlfile.Pair) map[string]string {
 	return labels
 }
 
-func (s *scenarios) scenario(n ast.Node) Scenario {
-	one := Scenario{At: s.at, Line: yamlfile.PlaceOf(n).Line}
-	role, _ := nodeAt(n, "asks").(*ast.StringNode)
-	needsHosts := role == nil || s.doc.Roles[statement.RoleName(role.Value)].Admin == ""
+func (s *scenarios) scenario(n *node) Scenario {
+	one := Scenario{At: s.at, Line: n.Line}
+	needsHosts := s.doc.Roles[statement.RoleName(textOf(nodeAt(n, "asks")))].Admin == ""
 	s.object(n, "a scenario", nil,
 		fieldOf("name", true, &one.Name, s.uniqueName),
 		scalarField("person", true, &one.Person, s.person),
@@ -157,7 +154,7 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 		fieldOf("key", false, &one.Key, s.key),
 		fieldOf("sign_in", false, &one.SignIn, s.signIn),
 		parsedField(s.reader, "from", false, &one.From, parseAddress),
-		field{"approved_by", false, func(n ast.Node) {
+		field{"approved_by", false, func(n *node) {
 			one.Approvals = items(s.reader, n, "approved_by", "users and {who: bob, after: 10m}", s.approval)
 		}},
 		fieldOf("then", true, &one.Then, s.ending),
@@ -176,9 +173,9 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 	return one
 }
 
-func (s *scenarios) approval(n ast.Node) Approval {
+func (s *scenarios) approval(n *node) Approval {
 	var one Approval
-	if _, is := n.(*ast.MappingNode); !is {
+	if !n.Is(yamlfile.Mapping) {
 		one.Person = s.person(n, "each of approved_by")
 		one.SignIn = s.checkSigner(n, one.Person, one.Key, one.SignIn)
 		return one
@@ -207,7 +204,7 @@ func parseAddress(written string) (netip.Addr, error) {
 }
 
 // uniqueName reads a scenario's name, and refuses an empty or duplicate name.
-func (s *scenarios) uniqueName(n ast.Node) string {
+func (s *scenarios) uniqueName(n *node) string {
 	name, is := s.text(n, "name")
 	switch {
 	case !is:
@@ -220,7 +217,7 @@ func (s *scenarios) uniqueName(n ast.Node) string {
 	return name
 }
 
-func (s *scenarios) person(n ast.Node, what string) statement.Person {
+func (s *scenarios) person(n *node, what string) statement.Person {
 	var person statement.Person
 	parseInto(s.reader, n, what, &person, statement.ParseAnyPerson)
 	if _, err := (SignIn{}).Of(s.doc, person); err != nil && person != "" {
@@ -230,7 +227,7 @@ func (s *scenarios) person(n ast.Node, what string) statement.Person {
 	return person
 }
 
-func (s *scenarios) role(n ast.Node) statement.RoleName {
+func (s *scenarios) role(n *node) statement.RoleName {
 	var role statement.RoleName
 	parseInto(s.reader, n, "asks", &role, statement.ParseRoleName)
 	if _, known := s.doc.Roles[role]; !known && role != "" {
@@ -240,14 +237,14 @@ func (s *scenarios) role(n ast.Node) statement.RoleName {
 }
 
 // hostList reads a list of host names. Each host must be declared, with its labels, at the top of the scenario file.
-func (s *scenarios) hostList(n ast.Node) []statement.HostName {
+func (s *scenarios) hostList(n *node) []statement.HostName {
 	hosts := textList(s.reader, n, "hosts", statement.ParseHostName)
 	for _, host := range hosts {
 		if _, known := s.hosts[host]; !known {
 			s.Report(n, "host %q is not listed under hosts at the top of the file%s", host, suggestKey(string(host), s.hosts))
 		}
 	}
-	if _, is := n.(*ast.SequenceNode); is && len(hosts) == 0 {
+	if n.Is(yamlfile.List) && len(hosts) == 0 {
 		s.Report(n, "hosts is empty: add at least one host")
 	}
 	return hosts
@@ -257,16 +254,16 @@ func suggestKey[K ~string, V any](word string, among map[K]V) string {
 	return didYouMean(word, text.Strings(slices.Collect(maps.Keys(among))))
 }
 
-func (s *scenarios) key(n ast.Node) KeyKind {
+func (s *scenarios) key(n *node) KeyKind {
 	return oneOf(s.reader, n, "key", PlainKey, TouchKey, UnlistedKey)
 }
 
-func (s *scenarios) ending(n ast.Node) Ending {
+func (s *scenarios) ending(n *node) Ending {
 	return oneOf(s.reader, n, "then", Granted, Pending, Refused)
 }
 
 // checkKey reports an error if the policy lists no key of this kind for the user.
-func (s *scenarios) checkKey(n ast.Node, person statement.Person, word KeyKind) {
+func (s *scenarios) checkKey(n *node, person statement.Person, word KeyKind) {
 	entry := s.doc.People[person]
 	kind := func(key statement.Key) bool { return key.SecurityKey() == (word == TouchKey) }
 	if word != AnyKey && !slices.ContainsFunc(entry.Keys, kind) {

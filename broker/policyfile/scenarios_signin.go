@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
@@ -93,9 +91,9 @@ func (s SignIn) check(doc *policy.Document) error {
 }
 
 // signIn reads a scenario's sign_in, which is an issuer's name or a mapping.
-func (s *scenarios) signIn(n ast.Node) SignIn {
+func (s *scenarios) signIn(n *node) SignIn {
 	var one SignIn
-	if _, is := n.(*ast.StringNode); is {
+	if n.Is(yamlfile.Text) {
 		parseInto(s.reader, n, "sign_in", &one.Issuer, statement.ParseIssuerName)
 		return one
 	}
@@ -110,7 +108,7 @@ func (s *scenarios) signIn(n ast.Node) SignIn {
 
 // checkSigner checks that a user in a scenario could really sign with the given kind of key and SSO session, and
 // reports an error if not. It returns the session with its identity provider filled in.
-func (s *scenarios) checkSigner(n ast.Node, person statement.Person, key KeyKind, given SignIn) SignIn {
+func (s *scenarios) checkSigner(n *node, person statement.Person, key KeyKind, given SignIn) SignIn {
 	if person == "" { // the invalid user has already been reported
 		return given
 	}

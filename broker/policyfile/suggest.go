@@ -7,14 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 )
 
 // suggest returns ": did you mean …?" if a problem's path leads to a name or an alert rule that does not exist.
-func suggest(doc *policy.Document, root ast.Node, path []string) string {
+func suggest(doc *policy.Document, root *node, path []string) string {
 	if len(path) < 2 {
 		return ""
 	}
@@ -31,8 +30,8 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 	case inRole && parent == "trusts", path[0] == "people" && parent == "subjects":
 		return didYouMean(word, issuers)
 	case len(path) == 3 && ((path[0] == "machines" && word == "issuer") || (path[0] == "roles" && word == "sign_in")):
-		if issuer, is := nodeAt(root, path...).(*ast.StringNode); is {
-			return didYouMean(issuer.Value, issuers)
+		if issuer := nodeAt(root, path...); issuer.Is(yamlfile.Text) {
+			return didYouMean(issuer.Text, issuers)
 		}
 		return ""
 	case path[0] == "alerts", inRole && parent == "on_alert":
@@ -41,14 +40,11 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 		len(path) == 3 && (path[0] == "stewards" || path[0] == "groups"):
 		return didYouMean(word, people)
 	case inRole && word == "who":
-		who, is := nodeAt(root, path...).(*ast.StringNode)
-		if !is { // the item is a plain name, not {who: NAME}
-			who, is = nodeAt(root, path[:len(path)-1]...).(*ast.StringNode)
-		}
-		if !is {
+		// The item is either {who: NAME} or a plain name.
+		word = cmp.Or(textOf(nodeAt(root, path...)), textOf(nodeAt(root, path[:len(path)-1]...)))
+		if word == "" {
 			return ""
 		}
-		word = who.Value
 	case !inRole || !namesPeople(parent):
 		return ""
 	}

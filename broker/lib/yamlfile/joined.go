@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/goccy/go-yaml/token"
-
 	"pim-ssh/broker/lib/text"
 )
 
@@ -22,8 +20,8 @@ var (
 // JoinedValues warns about text that YAML reads as one value, although the author probably meant two. These are only
 // warnings, because a long value that a tool has wrapped can look the same.
 func (r *Reader) JoinedValues() (warnings Errors) {
-	for _, t := range r.Tokens {
-		written := strings.TrimSpace(t.Origin)
+	for _, n := range r.scalars {
+		written := r.Source[n.Start:n.End]
 		var message string
 		if strings.HasPrefix(strings.TrimLeft(written, `"'`), "/") && secondCommand().MatchString(written) {
 			message = "this is read as one command, but looks like two: make each command a separate item of the " +
@@ -35,11 +33,9 @@ func (r *Reader) JoinedValues() (warnings Errors) {
 			continue
 		}
 
-		at := placeOfToken(t)
-		// For a list item, use the position of its leading dash. The lexer gives the item itself a wrong position if
-		// one of its later lines has a dash.
-		if t.PreviousType() == token.SequenceEntryType {
-			at = placeOfToken(t.Prev)
+		at := n.Place
+		if before := strings.TrimRight(r.Source[:n.Start], " "); strings.HasSuffix(before, "-") { // point to an item's dash
+			at.Column -= n.Start - len(before) + 1
 		}
 		warnings = append(warnings, Error{r.Name, at.Line, at.Column, message})
 	}
@@ -49,6 +45,8 @@ func (r *Reader) JoinedValues() (warnings Errors) {
 // JoinedValues is Reader.JoinedValues for a file that Decode has accepted.
 func JoinedValues(name string, data []byte) Errors {
 	r := &Reader{Name: name}
-	r.tokenize(string(text.Decode(data)))
+	if r.decodeText(data) {
+		r.parse()
+	}
 	return r.JoinedValues()
 }

@@ -1,9 +1,8 @@
 package yamlfile
 
 import (
+	"cmp"
 	"fmt"
-
-	"github.com/goccy/go-yaml/ast"
 )
 
 // Locate returns "NAME:LINE:COLUMN" of a setting, for a mistake that the program finds after Decode. Each path element
@@ -11,39 +10,32 @@ import (
 // If no part exists, it returns only the file name.
 func Locate(name string, data []byte, path ...any) string {
 	r := &Reader{Name: name}
-	source, ok := r.decodeText(data)
-	if !ok || !r.tokenize(source) {
+	if !r.decodeText(data) {
 		return name
 	}
 
-	node := r.parseTokens()
+	node := r.parse()
 	found := name
-	tree := r.checkTree(node)
 	for _, step := range path {
-		var at Place
-		node, at = child(tree.resolve(node), step)
+		node = child(node, step)
 		if node == nil {
 			break
 		}
-		found = fmt.Sprintf("%s:%d:%d", name, at.Line, at.Column)
+		found = fmt.Sprintf("%s:%d:%d", name, node.Line, node.Column)
+		node = cmp.Or(node.Value, node)
 	}
 	return found
 }
 
-// child returns the value at a key or list index, and the position of that key or item. The value is nil if there is
-// none.
-func child(n ast.Node, step any) (ast.Node, Place) {
-	switch n := n.(type) {
-	case *ast.MappingNode:
-		for _, pair := range n.Values {
-			if step == pair.Key.GetToken().Value {
-				return pair.Value, PlaceOf(pair.Key)
-			}
-		}
-	case *ast.SequenceNode:
-		if i, is := step.(int); is && i >= 0 && i < len(n.Values) {
-			return n.Values[i], PlaceOf(n.Values[i])
+// child returns the pair with a key, or the list item at an index, or nil.
+func child(n *Node, step any) *Node {
+	if !n.Is(List, Mapping) {
+		return nil
+	}
+	for i, item := range n.Items {
+		if (n.Kind == List && step == i) || (n.Kind == Mapping && step == item.Key.Text) {
+			return item
 		}
 	}
-	return nil, Place{}
+	return nil
 }
