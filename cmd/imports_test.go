@@ -96,13 +96,8 @@ var prohibitions = []prohibition{{
 	who: []string{"..."}, except: []string{"broker/server", "cmd/pim-brokerd"}, what: []string{"certs/signer"},
 	why: "only the broker may use a CA's private key",
 }, {
-	who: []string{"..."}, except: []string{"broker/lib/yamlfile", "broker/policyfile"},
-	what: []string{"github.com/goccy/go-yaml/..."},
-	why:  "read files that users write with broker/lib/yamlfile, and use strict JSON for anything that is signed or sent",
-}, {
-	who:  []string{"broker/policyfile"},
-	what: []string{"github.com/goccy/go-yaml", "github.com/goccy/go-yaml/lexer", "github.com/goccy/go-yaml/parser"},
-	why:  "only broker/lib/yamlfile parses YAML, so that every file gets the same limits",
+	who: []string{"..."}, except: []string{"broker/lib/yamlfile"}, what: []string{"go.yaml.in/yaml/..."},
+	why: "read YAML with broker/lib/yamlfile, so that every file gets the same limits; use strict JSON for anything that is signed or sent",
 }, {
 	who: []string{"..."}, except: []string{"cmd/pim-ssh/commands/login", "cmd/pim-ssh/sso"},
 	what: []string{"github.com/coreos/go-oidc/...", "github.com/zitadel/..."},

@@ -44,7 +44,6 @@ var dependencies = map[string]string{
 	"github.com/russross/blackfriday/v2":     "go-md2man's Markdown parser, whose syntax tree we adjust; not in any shipped program",
 	"github.com/fxamacker/cbor/v2":           "decodes the public key of a new passkey, only in the CLI",
 	"github.com/go-jose/go-jose/v4":          "verifies the signatures of OIDC tokens and parses providers' keys; it has no dependencies",
-	"github.com/goccy/go-yaml":               "parses policy.yaml and the daemons' settings, with a line and column for error messages",
 	"github.com/godbus/dbus/v5":              "the D-Bus library that go-systemd uses; we need its types to distinguish errors",
 	"github.com/google/go-cmp":               "shows the differences between values in tests",
 	"github.com/hashicorp/raft":              "Raft consensus; held at this version because later ones do not build with raft-boltdb",
@@ -68,6 +67,7 @@ var dependencies = map[string]string{
 	"github.com/yuin/goldmark/v2":            "parses Markdown as GitHub does, to check the manual's links; tests only",
 	"github.com/zitadel/oidc/v3":             "a certified OpenID provider in the test's process; tests only",
 	"go.etcd.io/bbolt":                       "stores the audit log's events, next to Raft's log",
+	"go.yaml.in/yaml/v4":                     "the YAML organization's parser, for policy.yaml and settings files; it has no dependencies",
 	"golang.org/x/crypto":                    "ssh keys, signatures and certificates",
 	"golang.org/x/mod": "the Merkle tree (tlog) and signed notes of Go's checksum database; keep a version " +
 		"that has the fix for GO-2026-6179",

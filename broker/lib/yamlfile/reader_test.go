@@ -1,13 +1,9 @@
 package yamlfile
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/lexer"
 )
 
 func TestParseRefusesMisleadingYAMLSuchAsAnchorsAndTags(t *testing.T) {
@@ -22,13 +18,15 @@ func TestParseRefusesMisleadingYAMLSuchAsAnchorsAndTags(t *testing.T) {
 		"a: |\n  b\n  c\n":                     "1:4: block text (|)",
 		"ca: >\n  b\n  c\n":                    "1:5: folded text (>)",
 		"- ca\n- |\n  b\n":                     "2:3: block text (|)",
-		"- a\n  - b\n":                         "2:6: text that spans several lines",
+		"- a\n  - b\n":                         "1:3: text that spans several lines",
 		"a: 'b\n  c: d\n  e'\n":                "1:4: text that spans several lines",
 		"a: \"\\u00e9\n  c: d\"\n":             "1:4: text that spans several lines",
 		"a: \"b\n  'c d' : e\"\n":              "1:4: text that spans several lines",
 		"a: 'b\n  # c'\n":                      "1:4: text that spans several lines",
-		"- a\n  -b # c\n":                      "2:9: text that spans several lines",
-		"a: {b: c\n  d: e}\n":                  "2:3: invalid YAML",
+		"a: b\n  c: d\n":                       "1:4: text that spans several lines",
+		"a: [*.b]\n":                           "1:5: aliases (*)",
+		"%YAML 1.2\n---\na: b\n":               "1:1: directives (%)",
+		"a: {b: c\n  d: e}\n":                  "2:4: invalid YAML",
 		"a: [/bin/b\n  /bin/c]\n":              "1:5: text that spans several lines",
 		"- ssh-rsa AAAA b\n  ssh-rsa AAAA c\n": "1:3: text that spans several lines",
 		"a:\n\tb: c # d\n":                     "2:1: U+0009 is a tab",
@@ -38,7 +36,7 @@ func TestParseRefusesMisleadingYAMLSuchAsAnchorsAndTags(t *testing.T) {
 		"a: b\r# c\n":                          "1:1: a CR without LF",
 		"a: b\n\u200bc: d\n":                   "2:1: U+200B is a tab, a control character or an invisible character",
 		"a: b # \u202e\n":                      "1:8: U+202E is",
-		"a: \"b\n":                             "1:4: invalid YAML: could not find end character",
+		"a: \"b\n":                             "1:4: invalid YAML: found unexpected end of stream",
 		"a: [b\n":                              "1:4: invalid YAML",
 		strings.Repeat("[", 17) + "*a":         "1:17: " + nestedTooDeeply,
 	} {
@@ -50,39 +48,94 @@ func TestParseRefusesMisleadingYAMLSuchAsAnchorsAndTags(t *testing.T) {
 	}
 }
 
+// outline writes a tree on one line.
+func outline(n *Node) string {
+	var items []string
+	for _, item := range n.Items {
+		items = append(items, outline(item))
+	}
+	switch n.Kind {
+	case KeyValue:
+		return outline(n.Key) + "=" + outline(n.Value)
+	case List:
+		return "[" + strings.Join(items, "|") + "]"
+	case Mapping:
+		return "{" + strings.Join(items, "|") + "}"
+	}
+	return n.Text
+}
+
 func TestParseReadsPlainYAML(t *testing.T) {
 	for file, want := range map[string]string{
-		"# a comment\n---\na: b\n":          "map[a:b]",
-		"ca: |\n  b\n  c\n":                 "map[ca:b\nc\n]",
-		"{a: [corp:dba, 9:00-17:00], b: c}": "map[a:[corp:dba 9:00-17:00] b:c]",
-		"a: b\n...\n# c\n":                  "map[a:b]",
-		"a:\t# b\n\t# c\n  d: e\t#\tf\n":    "map[a:map[d:e]]",
-		"a: b\n  c\nd: 'e\n  f'\n":          "map[a:b c d:e f]",
-		"a:\n- b\n  --c d\n  -e\n- f\n":     "map[a:[b --c d -e f]]",
-		"{a: [b], c:d}":                     "map[a:[b] c:d]",
-		"{a: [b: c]}":                       "map[a:[map[b:c]]]",
-		"{a: [b :c]}":                       "map[a:[map[b:c]]]",
-		`{a: ["b":c]}`:                      "map[a:[map[b:c]]]",
-		`{a: [b:[c]]}`:                      "map[a:[map[b:[c]]]]",
-		"{a: [b,c,d]}":                      "map[a:[b c d]]",
+		"# a comment\n---\na: b\n":          "{a=b}",
+		"ca: |\n  b\n  c\n":                 "{ca=b\nc\n}",
+		"{a: [corp:dba, 9:00-17:00], b: c}": "{a=[corp:dba|9:00-17:00]|b=c}",
+		"a: b\n...\n# c\n":                  "{a=b}",
+		"a:\t# b\n\t# c\n  d: e\t#\tf\n":    "{a={d=e}}",
+		"a: b\n  c\nd: 'e\n  f'\n":          "{a=b c|d=e f}",
+		"a:\n- b\n  --c d\n  -e\n- f\n":     "{a=[b --c d -e|f]}",
+		"{a: [b], c:d, e:'f', g:h:1}":       "{a=[b]|c=d|e=f|g=h:1}",
+		"{a:[b], c:{d:1}}# e":               "{a=[b]|c={d=1}}",
+		"{a: [b: c]}":                       "{a=[{b=c}]}",
+		`{a: ["b":c]}`:                      "{a=[{b=c}]}",
+		`{a: [b:[c]]}`:                      "{a=[{b=[c]}]}",
+		"{a: [b,c,d]}":                      "{a=[b|c|d]}",
 	} {
 		var r Reader
-		var got any
-		root := r.Parse([]byte(file))
-		if r.Err() != nil || yaml.NodeToValue(root, &got) != nil || fmt.Sprint(got) != want {
-			t.Errorf("%q: got %#v and %v, want %s", file, got, r.Err(), want)
+		if root := r.Parse([]byte(file)); root == nil {
+			t.Errorf("%q: %v", file, r.Err())
+		} else if got := outline(root); got != want {
+			t.Errorf("%q: got %q, want %q", file, got, want)
 		}
 	}
 }
 
-func TestColonInInlineYAMLListIsTextOnlyInShortUnquotedItems(t *testing.T) {
-	long := strings.Repeat("b", 999)
-	for item, joins := range map[string]bool{long + ":c": true, long + "b:c": false, "[b]:c": false, "b:@c, d": false} {
-		tokens := lexer.Tokenize("{a: [" + item + "]}")
-		if got := len(joinColons(tokens)) < len(tokens); got != joins {
-			t.Errorf("%.20q (%d bytes) is joined: %t", item, len(item), got)
+func TestUnquotedNamesThatResembleNumbersOrDatesAreText(t *testing.T) {
+	for written, want := range map[string]Kind{"7": Number, "007": Number, "0x1f": Number, "1.10": Number, "True": Bool,
+		"~": Null, "1e3": Text, "0089": Text, "0X1F": Text, "108234567890123456789": Text, "2027-03-31": Text,
+		"no": Text, "'7'": Text} {
+		if got := new(Reader).Parse([]byte("- " + written)).Items[0].Kind; got != want {
+			t.Errorf("%s is %s, want %s", written, got, want)
 		}
 	}
+}
+
+func TestEachYAMLValueKnowsWhereItIsWritten(t *testing.T) {
+	for _, value := range []string{"é b", "b\n  c", `"b\" \u00e9 # c"`, "'b'' ]'", "[]", "{ }", "[b, [c], # ]\n  ]",
+		"{b: , c: {d: ']'}}", "[b: c]", "| # b\n  b\n  c"} {
+		var r Reader
+		root := r.Parse([]byte("é: ü # x\nca: " + value + "\n# y\nz: 1\n"))
+		if root == nil {
+			t.Errorf("%q: %v", value, r.Err())
+		} else if n := root.Items[1].Value; r.Source[n.Start:n.End] != value || n.Place != (Place{2, 5}) {
+			t.Errorf("got %q at %v, want %q", r.Source[n.Start:n.End], n.Place, value)
+		}
+	}
+}
+
+// FuzzSpans checks that each quoted scalar, and each list or mapping in brackets, means the same when it is cut out of
+// its file. The editor relies on that.
+func FuzzSpans(f *testing.F) {
+	f.Add("é: [b, 'c''d', {d: \"\\\"\"}, # ]\n  ]\nf:\n- g\n-\n- {h:1, i: }\n")
+	f.Fuzz(func(t *testing.T, file string) {
+		var r Reader
+		var check func(n *Node)
+		check = func(n *Node) {
+			if n == nil {
+				return
+			}
+			if written := r.Source[n.Start:n.End]; n.Quoted || n.InBrackets {
+				alone := new(Reader).Parse([]byte(written))
+				if alone == nil || outline(alone) != outline(n) {
+					t.Fatalf("%q is not the value %q", written, outline(n))
+				}
+			}
+			for _, part := range append([]*Node{n.Key, n.Value}, n.Items...) {
+				check(part)
+			}
+		}
+		check(r.Parse([]byte(file)))
+	})
 }
 
 func TestYAMLKeysThatAreRepeatedOrNotStringsAreLeftOut(t *testing.T) {

@@ -4,8 +4,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-
-	"github.com/goccy/go-yaml"
 )
 
 type savedSettings struct {
@@ -13,21 +11,18 @@ type savedSettings struct {
 	Accept []string `yaml:"accept"`
 }
 
-// onlyReleasesAccept are files that 0.3.0 accepts and Decode refuses.
-var onlyReleasesAccept = []string{
-	"broker: a:1\n---\nbroker: b:1\n",
-	"---\nbroker: a:1\n---\nunknown: 1\n---\naccept: [x]\n",
-	"broker: a:1\n...\naccept: [x]\n",
-	"# a comment\n---\n# another\n---\nbroker: a:1\n",
-	"broker: a:1\naccept:\n  - x\u00a0\n",
+// onlyReleasesAccept are files that 0.3.0 accepts and Decode refuses, with what they mean to that release.
+var onlyReleasesAccept = map[string]savedSettings{
+	"broker: a:1\n---\nbroker: b:1\n":                       {Broker: "a:1"},
+	"---\nbroker: a:1\n---\nunknown: 1\n---\naccept: [x]\n": {Broker: "a:1"},
+	"broker: a:1\n...\naccept: [x]\n":                       {Broker: "a:1"},
+	"# a comment\n---\n# another\n---\nbroker: a:1\n":       {Broker: "a:1"},
+	"broker: a:1\naccept:\n  - x\u00a0\n":                   {"a:1", []string{"x\u00a0"}},
 }
 
 func TestSavedYAMLFilesThatOlderReleasesAcceptedAreStillAccepted(t *testing.T) {
-	for _, file := range onlyReleasesAccept {
-		var got, released savedSettings
-		if err := yaml.NewDecoder(strings.NewReader(file), yaml.Strict()).Decode(&released); err != nil {
-			t.Logf("%q: the released decoder: %v", file, err)
-		}
+	for file, released := range onlyReleasesAccept {
+		var got savedSettings
 		if err := DecodeSaved("a.yaml", []byte(file), &got); err != nil || !reflect.DeepEqual(got, released) {
 			t.Errorf("%q: got %+v, %v; want %+v", file, got, err, released)
 		}
@@ -49,7 +44,7 @@ func TestSavedYAMLFileIsRefusedIfItHasMistakesOrExceedsLimits(t *testing.T) {
 }
 
 func FuzzDecodeSaved(f *testing.F) {
-	for _, file := range onlyReleasesAccept {
+	for file := range onlyReleasesAccept {
 		f.Add([]byte(file))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

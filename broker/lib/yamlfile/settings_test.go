@@ -1,14 +1,11 @@
 package yamlfile
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker/lib/text"
@@ -25,11 +22,12 @@ type settings struct {
 
 type feed struct {
 	Endpoint `yaml:",inline"`
-	MaxLine  int      `yaml:"max_line"`
-	Events   []string `yaml:"events"`
+	MaxLine  int               `yaml:"max_line"`
+	Events   []string          `yaml:"events"`
+	Keep     bool              `yaml:"keep"`
+	Mentions map[string]string `yaml:"mentions"`
 }
 
-// Endpoint is exported because the library cannot fill an unexported inline field.
 type Endpoint struct {
 	Name string `yaml:"name"`
 	URL  string `yaml:"url"`
@@ -48,50 +46,52 @@ func (s *size) UnmarshalText(written []byte) error {
 
 var allKeys = strings.Fields("listen accept feed pool quota max_line events name url")
 
-// decodeAsReleased reads a settings file as release 0.3.0 does.
-func decodeAsReleased(data []byte) (s settings, err error) {
-	err = yaml.NewDecoder(bytes.NewReader(text.Decode(data)), yaml.Strict()).Decode(&s)
-	if errors.Is(err, io.EOF) {
-		return s, nil
-	}
-	return s, err
-}
-
-var acceptedSettings = map[string]string{
-	"an empty file":                  "",
-	"only comments":                  "# a\n\n# b\n",
-	"only a document header":         "---\n",
-	"a header after comments":        "# managed by Ansible\n---\nlisten: a\n",
-	"a directive":                    "%YAML 1.2\n---\nlisten: a\n",
-	"an end marker":                  "---\nlisten: a\n...\n",
-	"an empty second document":       "listen: a\n---\n# nothing\n",
-	"dashes in block text":           "listen: |\n  a\n  ---\n  b\naccept: [c]\n",
-	"an anchor on a list":            "feed:\n- {name: a, events: &e [x, y]}\n- {name: b, events: *e}\n",
-	"an anchor on a number as text":  "accept: [&n 7]\nlisten: *n\n",
-	"a merge key":                    "pool: &p {url: u}\nfeed:\n- <<: *p\n  name: b\n",
-	"tags":                           "listen: !!str 7443\n",
-	"folded text":                    "listen: >-\n  a\n  b\n",
-	"quoted text on two lines":       "listen: \"a\n  b\"\n",
-	"tabs after a colon and a value": "listen:\ta\t# b\tc\n",
-	"Latin-1 in a comment":           "# M\xfcller\nlisten: a\n",
-	"odd characters in a comment":    "# a\u00a0b\u200dc\nlisten: a\n",
-	"a no-break space in quotes":     "listen: \"a\u00a0\"\n",
-	"a byte order mark and CRLF":     "\ufefflisten: a\r\naccept: [b]\r\n",
-	"UTF-16":                         "\xff\xfel\x00i\x00s\x00t\x00e\x00n\x00:\x00 \x00a\x00",
-	"a no-break space in block text": "listen: |-\n  a\u00a0\naccept:\n- >-\n  b\u00a0\n",
-	"empty values":                   "listen:\naccept:\npool:\n",
-	"JSON":                           `{"listen": ":7443", "feed": [{"url": "https://a/b", "max_line": 9}], "quota": "2GB"}`,
+// acceptedSettings are files with what they mean to release 0.7.0.
+var acceptedSettings = map[string]struct {
+	file string
+	want settings
+}{
+	"an empty file":            {"", settings{}},
+	"only comments":            {"# a\n\n# b\n", settings{}},
+	"only a document header":   {"---\n", settings{}},
+	"a header after comments":  {"# managed by Ansible\n---\nlisten: a\n", settings{Listen: "a"}},
+	"a directive":              {"%YAML 1.2\n---\nlisten: a\n", settings{Listen: "a"}},
+	"an end marker":            {"---\nlisten: a\n...\n", settings{Listen: "a"}},
+	"an empty second document": {"listen: a\n---\n# nothing\n", settings{Listen: "a"}},
+	"dashes in block text":     {"listen: |\n  a\n  ---\n  b\naccept: [c]\n", settings{Listen: "a\n---\nb\n", Accept: []string{"c"}}},
+	"an anchor on a list": {"feed:\n- {name: a, events: &e [x, y]}\n- {name: b, events: *e}\n",
+		settings{Feed: []feed{{Name: "a", Events: []string{"x", "y"}}, {Name: "b", Events: []string{"x", "y"}}}}},
+	"an anchor on a number as text": {"accept: [&n 7]\nlisten: *n\n", settings{Listen: "7", Accept: []string{"7"}}},
+	"a merge key": {"pool: &p {url: u}\nfeed:\n- <<: *p\n  name: b\n",
+		settings{Pool: &Endpoint{URL: "u"}, Feed: []feed{{Name: "b", URL: "u"}}}},
+	"tags":                           {"listen: !!str 7443\n", settings{Listen: "7443"}},
+	"folded text":                    {"listen: >-\n  a\n  b\n", settings{Listen: "a b"}},
+	"quoted text on two lines":       {"listen: \"a\n  b\"\n", settings{Listen: "a b"}},
+	"tabs after a colon and a value": {"listen:\ta\t# b\tc\n", settings{Listen: "a"}},
+	"Latin-1 in a comment":           {"# M\xfcller\nlisten: a\n", settings{Listen: "a"}},
+	"odd characters in a comment":    {"# a\u00a0b\u200dc\nlisten: a\n", settings{Listen: "a"}},
+	"a no-break space in quotes":     {"listen: \"a\u00a0\"\n", settings{Listen: "a\u00a0"}},
+	"a byte order mark and CRLF":     {"\ufefflisten: a\r\naccept: [b]\r\n", settings{Listen: "a", Accept: []string{"b"}}},
+	"UTF-16":                         {"\xff\xfel\x00i\x00s\x00t\x00e\x00n\x00:\x00 \x00a\x00", settings{Listen: "a"}},
+	"a no-break space in block text": {"listen: |-\n  a\u00a0\naccept:\n- >-\n  b\u00a0\n",
+		settings{Listen: "a\u00a0", Accept: []string{"b\u00a0"}}},
+	"empty values": {"listen:\naccept:\npool:\n", settings{}},
+	"JSON": {`{"listen": ":7443", "feed": [{"url": "https://a/b", "max_line": 9}], "quota": "2GB"}`,
+		settings{Listen: ":7443", Feed: []feed{{URL: "https://a/b", MaxLine: 9}}, Quota: 2e9}},
+	"control characters in a comment": {"listen: a # \x1b\u0085\u2028accept: [b]\n", settings{Listen: "a"}},
+	"lines that end with CR":          {"# b\rlisten: a\r", settings{Listen: "a"}},
+	"an empty item":                   {"accept: [a, ~]\n", settings{Accept: []string{"a", ""}}},
+	"a number in quotes":              {"feed: [{max_line: '9'}]\n", settings{Feed: []feed{{MaxLine: 9}}}},
+	"numbers as text":                 {"accept: [0x10, 1.10, 089, True]\n", settings{Accept: []string{"16", "1.1", "089", "true"}}},
+	"missing spaces": {"feed: [{events:[a], keep:true, mentions:{b:7}}]# c\n",
+		settings{Feed: []feed{{Events: []string{"a"}, Keep: true, Mentions: map[string]string{"b": "7"}}}}},
 }
 
 func TestSettingsDecodeSameAsInOlderReleases(t *testing.T) {
-	for what, file := range acceptedSettings {
-		want, err := decodeAsReleased([]byte(file))
-		if err != nil {
-			t.Fatalf("%s: %v", what, err)
-		}
+	for what, c := range acceptedSettings {
 		var got settings
-		if err := Decode("a.yaml", []byte(file), allKeys, &got); err != nil || !cmp.Equal(got, want) {
-			t.Errorf("%s: got %+v and %v, want %+v", what, got, err, want)
+		if err := Decode("a.yaml", []byte(c.file), allKeys, &got); err != nil || !cmp.Equal(got, c.want) {
+			t.Errorf("%s: got %+v and %v, want %+v", what, got, err, c.want)
 		}
 	}
 }
@@ -126,7 +126,8 @@ var refusedSettings = map[string]struct{ file, want string }{
 	"a directive after a value": {"listen: a\n...\n%YAML 1.2\n", "a.yaml:2:1: the document end marker"},
 	"a list of merged keys":     {"pool: {<<: [{url: a}, {nme: b}]}\n", `a.yaml:1:24: unknown key "nme"`},
 	"a mapping for text":        {"listen: {a: b}\n", "a.yaml:1:9: listen must be a single value, not a mapping"},
-	"a huge number":             {"feed: [{max_line: 18446744073709551615}]\n", "a.yaml:1:19: cannot unmarshal"},
+	"a huge number":             {"feed: [{max_line: 18446744073709551615}]\n", "a.yaml:1:19: max_line must be a whole number"},
+	"yes for true":              {"feed: [{keep: yes}]\n", "a.yaml:1:15: keep must be true or false"},
 	"a billion laughs":          {aliasesOfAliases(), "aliases (*) in this file expand to more than"},
 	"1000 nested brackets":      {"feed: " + strings.Repeat("[", 1000), "a.yaml:1:23: " + nestedTooDeeply},
 }
@@ -168,10 +169,10 @@ func TestYAMLMistakeCausesNoFollowOnErrors(t *testing.T) {
 	}
 }
 
-// FuzzRead checks that every problem has a place, and that accepted settings mean what they meant to release 0.3.0.
+// FuzzRead checks that every problem has a place.
 func FuzzRead(f *testing.F) {
-	for _, file := range acceptedSettings {
-		f.Add([]byte(file))
+	for _, c := range acceptedSettings {
+		f.Add([]byte(c.file))
 	}
 	for _, c := range refusedSettings {
 		f.Add([]byte(c.file[:min(len(c.file), 2000)]))
@@ -181,20 +182,13 @@ func FuzzRead(f *testing.F) {
 		if root := r.Parse(data); (root == nil) != (r.Err() != nil) {
 			t.Fatalf("Parse returned %v with %v", root, r.Err())
 		}
-		var got settings
 		Locate("a.yaml", data, "feed", 0, "url")
-		err := Decode("a.yaml", data, allKeys, &got)
+		err := Decode("a.yaml", data, allKeys, new(settings))
 		for _, err := range []error{r.Err(), err} {
 			var found Errors
 			if err != nil && (!errors.As(err, &found) || found[0].Line < 1 || found[0].Column < 1) {
 				t.Fatalf("a problem without a place: %v", err)
 			}
-		}
-		if err != nil {
-			return
-		}
-		if want, err := decodeAsReleased(data); err == nil && !cmp.Equal(got, want) {
-			t.Fatalf("got %+v, want %+v", got, want)
 		}
 	})
 }

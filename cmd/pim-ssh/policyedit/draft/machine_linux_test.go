@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
+	"go.yaml.in/yaml/v4"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/policy"
@@ -144,7 +144,7 @@ func draftOf(t *testing.T, hosts ...hostprivileges.Host) drafted {
 	got := drafted{text: d.Policy(d.Humans()[:2], []string{broker})}
 	var err error
 	if got.doc, err = policyfile.Read("policy.yaml", []byte(got.text)); err == nil {
-		err = yaml.UnmarshalWithOptions([]byte(d.Settings("db1")), &got.settings, yaml.Strict())
+		err = yaml.Load([]byte("---\n"+d.Settings("db1")), &got.settings, yaml.WithKnownFields())
 	}
 	got.text += d.Settings("db1")
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
 	"github.com/rogpeppe/go-internal/testscript"
+	"go.yaml.in/yaml/v4"
 
 	"pim-ssh/broker/api/issuer/issuertest"
 	"pim-ssh/broker/policy"
