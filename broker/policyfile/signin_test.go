@@ -43,7 +43,7 @@ func TestSSOGroupNameNeedsNoQuotesInYAML(t *testing.T) {
 			t.Fatalf("%s: %v", written, err)
 		}
 		var got []string
-		for _, item := range collectionOf(e.find("from")).items {
+		for _, item := range itemsOf(e.find("from")) {
 			word, _ := (&reader{}).text(item, "each of from")
 			got = append(got, word)
 		}

@@ -80,6 +80,9 @@ func (b *builder) scalar(n *Node, from *yaml.Node) {
 		}
 		b.skipWords(n.Text)
 	}
+	if from.Style == 0 { // as earlier releases read a settings file
+		n.Text = strings.ReplaceAll(n.Text, "\t", "")
+	}
 	b.scalars = append(b.scalars, n)
 
 	if from.Tag == "!!binary" && from.Decode(&n.Text) != nil {

@@ -57,10 +57,10 @@ func (f filler) fill(v reflect.Value, n *Node, what string) {
 		if err := parser.UnmarshalText([]byte(n.Text)); err != nil {
 			f.Report(n, "%s: %v", what, err)
 		}
-	case kind == reflect.Bool && n.Kind == Bool:
-		v.SetBool(canonical(n) == "true")
 	case kind == reflect.Bool:
-		f.Report(n, "%s must be true or false", what)
+		if n.Kind != Bool || n.decode(v.Addr().Interface()) != nil { // "!!bool yes" is a Bool, but "yes" is not
+			f.Report(n, "%s must be true or false", what)
+		}
 	case v.CanInt():
 		number, err := strconv.ParseFloat(canonical(n), 64)
 		if err != nil || !(math.Abs(number) < math.MaxInt64) {
@@ -72,11 +72,16 @@ func (f filler) fill(v reflect.Value, n *Node, what string) {
 	}
 }
 
+// decode converts a scalar as if it had no quotes and no tag.
+func (n *Node) decode(into any) error {
+	return (&yaml.Node{Kind: yaml.ScalarNode, Value: n.Text}).Decode(into)
+}
+
 // canonical returns the text of a scalar, with 0x10 as 16 and True as true.
 func canonical(n *Node) string {
 	var value any
-	if n.Is(Bool, Number) && (&yaml.Node{Kind: yaml.ScalarNode, Value: n.Text}).Decode(&value) == nil {
-		return strings.Replace(fmt.Sprint(value), "yes", "true", 1) // "!!bool yes"
+	if n.Is(Bool, Number) && n.decode(&value) == nil {
+		return fmt.Sprint(value)
 	}
 	return n.Text
 }

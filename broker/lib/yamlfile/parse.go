@@ -8,6 +8,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 	"go.yaml.in/yaml/v4/plugin/loaderlimits"
+
+	"pim-ssh/broker/lib/text"
 )
 
 // parse returns the root of the first document with content. It returns nil if there is none, or it has a problem.
@@ -34,11 +36,16 @@ func (r *Reader) parse() *Node {
 	return root
 }
 
+// versionDirective matches the start of "%YAML 1.2". The parser refuses that version, so load turns it into a comment.
+var versionDirective = text.LazyRegexp(`(?m)^%YAML `)
+
 // load parses Source[:end]. The root is nil if that has no content.
 func (r *Reader) load(end int) (*Node, *yaml.LoadError) {
 	source := r.Source[:end]
 	if r.plain {
 		source = blankTabs(source)
+	} else {
+		source = versionDirective().ReplaceAllLiteralString(source, "#YAML ")
 	}
 	var documents []yaml.Node
 	err := yaml.Load([]byte(strings.Map(hide, source)), &documents, yaml.WithAllDocuments(),
@@ -92,7 +99,8 @@ func placeOf(m yaml.Mark) Place { return Place{max(m.Line, 1), max(m.Column, 1)}
 func (r *Reader) reportSyntax(err *yaml.LoadError) {
 	at := placeOf(err.Mark)
 	begin := at // of the value that was being read
-	if err.Stage == yaml.ScannerStage && err.ContextMark.Line > 0 {
+	isAtEnd := r.newCursor().moveTo(at) == len(r.Source)
+	if err.ContextMark.Line > 0 && (err.Stage == yaml.ScannerStage || isAtEnd) {
 		begin = placeOf(err.ContextMark)
 	}
 	rest := r.Source[r.newCursor().moveTo(begin):] + "\n"
@@ -102,14 +110,16 @@ func (r *Reader) reportSyntax(err *yaml.LoadError) {
 		r.ReportAt(at, nestedTooDeeply)
 	case r.plain && rest[0] != '%' && refusedMarks[rest[0]] != "":
 		r.ReportAt(begin, "%s", refusedMarks[rest[0]])
-	case rest[0] == '*':
+	case rest[0] == '*' && err.Stage != yaml.ParserStage:
 		r.reportUnknownAlias(begin, rest[1:strings.IndexAny(rest, " \t\n,]}")])
 	case r.plain && r.reportEarlierMistake(at):
+	case strings.IndexByte("@`%", rest[0]) >= 0:
+		r.ReportAt(begin, "invalid YAML: '%c' is a reserved character: put text that begins with it in quotes", rest[0])
 	default:
-		if begin.Line < at.Line || rest[0] == '"' || rest[0] == '\'' { // the parser may have read far past the mistake
+		if begin.Line < at.Line || isAtEnd { // the parser may have read far past the mistake
 			at = begin
 		}
-		r.ReportAt(at, "invalid YAML: %s: %s", describe(err), "check indentation, quotes, brackets and commas")
+		r.ReportAt(at, "invalid YAML: %s: check indentation, quotes, brackets and commas", describe(err))
 	}
 }
 

@@ -39,7 +39,7 @@ var pastedTexts = []struct {
 func (r *Reader) pastedCauses() Errors {
 	var causes Errors
 	next := math.MaxInt // the number of the next line that is neither blank nor a comment
-	for i, line := range slices.Backward(strings.Split(r.Source, "\n")) {
+	for i, line := range slices.Backward(strings.Split(blankTabs(r.Source), "\n")) {
 		line, _, _ = strings.Cut(line, "#")
 		if strings.Trim(line, " \t") == "" {
 			continue

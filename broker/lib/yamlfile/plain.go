@@ -22,6 +22,9 @@ func (r *Reader) checkCharacters() bool {
 			r.ReportAt(Place{i + 1, utf8.RuneCountInString(line[:at]) + 1}, "%U is %s", odd, invisibleAdvice)
 		}
 	}
+	if len(r.problems) > 0 {
+		r.Source = "" // these problems name their cause, so Err must not look for one
+	}
 	return len(r.problems) == 0
 }
 

@@ -80,6 +80,9 @@ var acceptedSettings = map[string]struct {
 		settings{Listen: ":7443", Feed: []feed{{URL: "https://a/b", MaxLine: 9}}, Quota: 2e9}},
 	"control characters in a comment": {"listen: a # \x1b\u0085\u2028accept: [b]\n", settings{Listen: "a"}},
 	"lines that end with CR":          {"# b\rlisten: a\r", settings{Listen: "a"}},
+	"a tab after spaces":              {"pool:\n  \tname: a\n", settings{Pool: &Endpoint{Name: "a"}}},
+	"a tab inside a value":            {"listen: a \tb\n", settings{Listen: "a b"}},
+	"a value below its key":           {"accept:\n[a]\n", settings{Accept: []string{"a"}}},
 	"an empty item":                   {"accept: [a, ~]\n", settings{Accept: []string{"a", ""}}},
 	"a number in quotes":              {"feed: [{max_line: '9'}]\n", settings{Feed: []feed{{MaxLine: 9}}}},
 	"numbers as text":                 {"accept: [0x10, 1.10, 089, True]\n", settings{Accept: []string{"16", "1.1", "089", "true"}}},
@@ -137,7 +140,7 @@ func aliasesOfAliases() string {
 	for i := range 70 {
 		file += fmt.Sprintf("a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
 	}
-	return file + "listen: !!str *a70\n"
+	return file + "listen: *a70\n"
 }
 
 func TestSettingsErrorsIncludeLineAndColumn(t *testing.T) {

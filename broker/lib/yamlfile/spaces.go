@@ -1,13 +1,15 @@
 package yamlfile
 
 import (
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 )
 
-// YAML needs a space after a key in braces, as in {count: 1, from: [dba]}, and before a comment. Files that earlier
-// releases accepted may lack these spaces, so Reader.parse adds them to Source and parses it again.
+// YAML needs a space after a key in braces, as in {count: 1, from: [dba]}, before a comment, before a value on the line
+// below its key, and instead of a tab in indentation. Files that earlier releases accepted may lack these spaces, so
+// Reader.parse adds them to Source and parses it again.
 
 // gap is where a space is missing.
 type gap struct {
@@ -18,9 +20,14 @@ type gap struct {
 // noteGapAt adds to gaps if a syntax error is due to a missing space.
 func (r *Reader) noteGapAt(err *yaml.LoadError) {
 	at := placeOf(err.Mark)
+	lacksColon := err.ContextMsg == "while scanning a simple key"
+	if lacksColon {
+		at = placeOf(err.ContextMark)
+	}
 	offset := r.newCursor().moveTo(at)
-	switch r.Source[max(offset-1, 0):min(offset+1, len(r.Source))] {
-	case ":[", ":{", `"#`, "'#", "]#", "}#", ",#", "[#", "{#":
+	around := r.Source[max(offset-1, 0):min(offset+1, len(r.Source))]
+	if slices.Contains([]string{":[", ":{", `"#`, "'#", "]#", "}#", ",#", "[#", "{#", " \t"}, around) ||
+		(lacksColon && strings.HasSuffix(strings.TrimRight(r.Source[:offset], " \n"), ":")) {
 		r.gaps = append(r.gaps, gap{at, offset})
 	}
 }
@@ -39,7 +46,7 @@ func (r *Reader) fillGaps() {
 	done := 0
 	for _, g := range r.gaps {
 		parts = append(parts, r.Source[done:g.offset])
-		done = g.offset
+		done = len(r.Source) - len(strings.TrimPrefix(r.Source[g.offset:], "\t"))
 	}
 	r.Source = strings.Join(append(parts, r.Source[done:]), " ")
 	r.gaps = nil
