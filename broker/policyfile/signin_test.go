@@ -36,7 +36,7 @@ func TestSSOGroupNameNeedsNoQuotesInYAML(t *testing.T) {
 		"{from: [ corp:42 , b, corp:a:b c,corp:/x]}": {"corp:42", "b", "corp:a:b c", "corp:/x"},
 		"from: [corp:dba, corp:null]":                {"corp:dba", "corp:null"},
 		"{a: [{b:1}], from: [corp:true]}":            {"corp:true"},
-		"{from: [corp: dba, corp :dba]}":             {"", ""},
+		"{from: [corp: dba, corp :dba]}":             {"", "corp :dba"},
 	} {
 		e := NewEditor("policy.yaml", []byte(written))
 		if _, err := e.Text(); err != nil {

@@ -80,7 +80,7 @@ var acceptedSettings = map[string]struct {
 		settings{Listen: ":7443", Feed: []feed{{URL: "https://a/b", MaxLine: 9}}, Quota: 2e9}},
 	"control characters in a comment": {"listen: a # \x1b\u0085\u2028accept: [b]\n", settings{Listen: "a"}},
 	"lines that end with CR":          {"# b\rlisten: a\r", settings{Listen: "a"}},
-	"a tab after spaces":              {"pool:\n  \tname: a\n", settings{Pool: &Endpoint{Name: "a"}}},
+	"a tab after spaces":              {"pool:\n  \tname: a\n  url: b\n", settings{Pool: &Endpoint{"a", "b"}}},
 	"a tab inside a value":            {"listen: a \tb\n", settings{Listen: "a b"}},
 	"a value below its key":           {"accept:\n[a]\n", settings{Accept: []string{"a"}}},
 	"an empty item":                   {"accept: [a, ~]\n", settings{Accept: []string{"a", ""}}},

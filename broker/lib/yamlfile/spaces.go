@@ -7,17 +7,17 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// YAML needs a space after a key in braces, as in {count: 1, from: [dba]}, before a comment, before a value on the line
-// below its key, and instead of a tab in indentation. Files that earlier releases accepted may lack these spaces, so
-// Reader.parse adds them to Source and parses it again.
+// YAML needs a space after a key in braces, as in {count: 1, from: [dba]}, before a comment, and before a value on the
+// line below its key. It allows no tab after the indentation. Earlier releases accepted files with these mistakes, so
+// Reader.parse corrects them in Source and parses it again.
 
-// gap is where a space is missing.
+// gap is where a space is missing, or a tab is too many.
 type gap struct {
 	Place
 	offset int
 }
 
-// noteGapAt adds to gaps if a syntax error is due to a missing space.
+// noteGapAt adds to gaps if a syntax error is due to one of these mistakes.
 func (r *Reader) noteGapAt(err *yaml.LoadError) {
 	at := placeOf(err.Mark)
 	lacksColon := err.ContextMsg == "while scanning a simple key"
@@ -40,14 +40,19 @@ func (r *Reader) noteGapIn(key *Node) {
 	}
 }
 
-// fillGaps adds the missing spaces to Source.
+// fillGaps adds the missing spaces to Source, and removes the tabs.
 func (r *Reader) fillGaps() {
-	var parts []string
+	var filled []byte
 	done := 0
 	for _, g := range r.gaps {
-		parts = append(parts, r.Source[done:g.offset])
-		done = len(r.Source) - len(strings.TrimPrefix(r.Source[g.offset:], "\t"))
+		filled = append(filled, r.Source[done:g.offset]...)
+		done = g.offset
+		if r.Source[done] == '\t' {
+			done++
+		} else {
+			filled = append(filled, ' ')
+		}
 	}
-	r.Source = strings.Join(append(parts, r.Source[done:]), " ")
+	r.Source = string(filled) + r.Source[done:]
 	r.gaps = nil
 }
