@@ -26,6 +26,7 @@ var pastedTexts = []struct {
 		"this key is in SSH2 format: put the line that `ssh-keygen -i -f FILE` prints here"},
 	{text.LazyRegexp(`BEGIN PUBLIC KEY`),
 		"this key is in PEM format: put the line that `ssh-keygen -i -m PKCS8 -f FILE` prints here"},
+	{text.LazyRegexp("^ *```"), "this is a Markdown code fence: remove this line"},
 	{text.LazyRegexp(`[^\P{Zs} ]`), oddSpaceAdvice},
 	{text.LazyRegexp(`[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]`), "this is " + invisibleAdvice},
 	{text.LazyRegexp(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},

@@ -121,6 +121,7 @@ var refusedSettings = map[string]struct{ file, want string }{
 	"no-break spaces as indent": {"pool:\n\u00a0\u00a0name: a\n", "a.yaml:2:1: this looks like a space"},
 	"a no-break space in front": {"listen: \u00a0a\n", "a.yaml:1:9: this looks like a space"},
 	"a zero-width space":        {"listen: a\u200b\n", "a.yaml:1:9: this is a tab, a control character or an invisible"},
+	"a Markdown fence":          {"```yaml\n---\nlisten: a\n```\n", "a.yaml:1:1: this is a Markdown code fence"},
 	"a tab as indent":           {"pool:\n\tname: a\n", "a.yaml:2:1: this is a tab"},
 	"an unknown alias":          {"accept: [*a]\n", "a.yaml:1:10: unknown alias *a"},
 	"an alias of itself":        {"pool: &a {<<: *a}\n", "unknown alias *a"},
