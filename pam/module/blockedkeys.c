@@ -24,8 +24,8 @@
 #define RUN_LIST_IS_CURRENT "/run/pim-ssh/blocked-keys-current"
 
 /*
- * How many strings a public key has after its type. Other types, such as Ed25519 and ML-DSA, have one. Only a part of
- * the name is compared, because sshd also accepts the names of signature algorithms, such as webauthn-sk-ecdsa-….
+ * How many strings the key in a certificate has. Other types, such as Ed25519 and ML-DSA, have one. Only a part of the
+ * name is compared, because sshd also accepts the names of signature algorithms, such as webauthn-sk-ecdsa-….
  */
 static const struct {
 	const char *part;
@@ -106,15 +106,19 @@ static size_t count_fields(struct bytes name)
 static struct key read_key(struct bytes blob, struct bytes *signer)
 {
 	struct bytes name = take_string(&blob);
-	struct key key = { .count = count_fields(name) };
 	bool certificate = contains(name, "-cert");
+	struct key key = { 0 };
+	/* A plain key's fields fill its blob. So its type's name does not matter, and sshd accepts many, such as "RSA". */
+	size_t most = certificate ? count_fields(name) : sizeof key.fields / sizeof key.fields[0];
 
 	if (certificate)
 		(void)take_string(&blob); /* nonce */
-	for (size_t i = 0; i < key.count; i++) {
-		key.fields[i] = take_string(&blob);
-		while (key.fields[i].size > 0 && key.fields[i].at[0] == 0) /* sshd takes numbers with leading zeros */
-			(void)take(&key.fields[i], 1);
+	while (key.count < most && blob.size > 0) {
+		struct bytes *field = &key.fields[key.count++];
+
+		*field = take_string(&blob);
+		while (field->size > 0 && field->at[0] == 0) /* sshd takes numbers with leading zeros */
+			(void)take(field, 1);
 	}
 
 	if (certificate && signer) {

@@ -156,6 +156,18 @@ func TestBlockedSignerIsFoundInCertificatesOfEveryType(t *testing.T) {
 	}
 }
 
+// Older versions of sshd accept a short name, in any case, as the type of the key that signed a certificate.
+func TestBlockedSignerIsFoundUnderTheShortNameOfItsType(t *testing.T) {
+	blocked := wireStrings("ssh-rsa", "e", "n")
+	for modulus, want := range map[string]bool{"n": true, "another": false} {
+		shown := slices.Concat(wireStrings("ssh-ed25519-cert-v01@openssh.com", "nonce", "key"), make([]byte, 8+4),
+			wireStrings("id", ""), make([]byte, 8+8), wireStrings("", "", "", string(wireStrings("rSa", "e", modulus)), "signature"))
+		if got := blocks(t, blocked, shown); got != want {
+			t.Errorf("a signer with the modulus %q is blocked: %t", modulus, got)
+		}
+	}
+}
+
 func TestUnreadableBlockedKeyBlocksNothing(t *testing.T) {
 	key := keysOfEveryType(t)[0].Marshal()
 	for _, blocked := range [][]byte{nil, []byte("junk"), key[:len(key)-1]} {
