@@ -114,6 +114,9 @@ func fit(safe string, columns int) int {
 	return len(safe)
 }
 
+// Widths must not depend on the locale, or recordings and piped tables would look different to different users.
+func init() { pretty.OverrideRuneWidthEastAsianWidth(false) }
+
 // width returns how many columns escaped text takes. Colours take none.
 func width(safe string) int { return pretty.StringWidthWithoutEscSequences(safe) }
 

@@ -2,6 +2,7 @@ package term
 
 import (
 	"math"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker/lib/text"
@@ -69,7 +70,8 @@ func wrapMessage(format, line string, columns int) string {
 // glueCommands protects the commands in a line from being wrapped, by replacing their spaces with the glue character.
 // It skips a command that is too wide for the terminal, unless that command starts the line.
 func glueCommands(line string, columns int) string {
-	for _, match := range copyable().FindAllStringSubmatchIndex(line, -1) {
+	// Start at the end, because glue is longer than a space, and so moves what follows it.
+	for _, match := range slices.Backward(copyable().FindAllStringSubmatchIndex(line, -1)) {
 		start := max(match[0], match[3])
 		command := line[start:match[1]]
 		if start == 0 || width(command) < columns {

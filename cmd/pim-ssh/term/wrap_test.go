@@ -66,3 +66,13 @@ func FuzzWrapChangesOnlySpaces(f *testing.F) {
 		}
 	})
 }
+
+func TestEveryCommandInAMessageIsKeptWhole(t *testing.T) {
+	const second = "pim-ssh policy renew --upgrade -y"
+	message := "first run pim-ssh user add a b c d e f g h i j k, and after all of that run " + second
+	for columns := 20; columns < len(message); columns++ {
+		if wrapped := wrapMessage(message, message, columns); !strings.Contains(wrapped, second) {
+			t.Fatalf("in %d columns:\n%s", columns, wrapped)
+		}
+	}
+}
