@@ -90,6 +90,8 @@ func (c oauthClient) requestToken(ctx context.Context) (*oauth2.Token, error) {
 		return nil, errors.New("its certificate cannot be verified with the system's CA certificates")
 	} else if failed, is := errors.AsType[*url.Error](err); is {
 		return nil, provider.withoutSecrets(failed.Err) // the outer error quotes the URL
+	} else if err != nil {
+		return nil, provider.withoutSecrets(err)
 	}
-	return token, err
+	return token, nil
 }

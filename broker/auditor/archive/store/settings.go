@@ -87,7 +87,8 @@ func readProfile(getenv func(string) string, name string) (map[string]string, er
 			return nil, fmt.Errorf("%s is not a valid INI file: look for an unclosed bracket or quote, or a setting without a name", path)
 		}
 		for _, section := range file.Sections() {
-			heading := strings.Join(strings.Fields(section.Name()), " ")
+			heading, _, _ := strings.Cut(section.Name(), "]") // the library reads on to a bracket in a comment
+			heading = strings.Join(strings.Fields(heading), " ")
 			if heading == f.section || (heading == name && name == "default") {
 				maps.Copy(profile, section.KeysHash())
 			}
