@@ -52,8 +52,8 @@ type EarlierReport struct {
 	Verified bool                 `json:"verified"` // one of the grant's hosts signed the report
 }
 
-// Earlier returns what the requester did under the same role before. The error is of kind Missing if the brokers are
-// too old, or do not show the history to this user. It does not fetch keys from identity providers.
+// Earlier returns what the requester did under the same role before. The error is of kind Missing if the brokers do
+// not show the history to this user. It does not fetch keys from identity providers.
 func (c *Client) Earlier(ctx context.Context, r Request) (Earlier, error) {
 	reads, err := c.API(ctx)
 	if err != nil {

@@ -324,7 +324,7 @@ type Earlier struct {
 }
 
 // ReadEarlier returns what the requester did under their earlier grants, for display to an approver. The error is of
-// kind broker.Missing if the brokers are too old, or do not let this user see that history.
+// kind broker.Missing if the brokers do not let this user see that history.
 func (x *Reports) ReadEarlier(ctx context.Context, r client.Request) (Earlier, error) {
 	found, err := x.client.Earlier(ctx, r)
 	if err != nil {

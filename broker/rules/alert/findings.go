@@ -46,7 +46,7 @@ func (d *Detector) hasOwnRule(item string) bool {
 	switch id, _, _ := strings.Cut(item, ": "); id {
 	case "policy_expires_soon", "clock_skew", "breakglass_drill_failed":
 		return true
-	case "breakglass_drill": // Hosts up to 0.5.0 each report when their drill is due. broker.DrillStatus now tracks that for the whole fleet.
+	case "breakglass_drill": // Hosts up to 0.5.0 each report when their drill is due. DrillStatus now tracks that for the whole fleet.
 		return d.Rules >= feature.LessAlertNoise
 	case "policy_expired":
 		// The host says that its policy has expired. If the brokers' policy has expired too, or is about to, the

@@ -27,8 +27,7 @@ type Lookup struct {
 	// Keys also asks for every change of an identity provider's keys. Since release 0.5.0, the result includes every
 	// restore (EpochBegun) too.
 	Keys bool
-	// Hosts also asks for every host enrolment, host removal and policy. Brokers up to release 0.3.0 refuse a query
-	// with this flag.
+	// Hosts also asks for every host enrolment, host removal and policy.
 	Hosts bool
 }
 

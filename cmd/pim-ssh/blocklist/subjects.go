@@ -64,7 +64,7 @@ func (typed Change) applyToSubjects(ctx context.Context, c *cli.Connection) erro
 	}
 
 	if typed.Lift {
-		warnOfRevivedSessions(c, of, found)
+		warnOfRevivedSessions(ctx, c, of, found)
 		return nil
 	}
 	return checkIsUsersSubject(ctx, c, of, typed.Subject)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -50,8 +51,12 @@ func otherIdentity(ctx context.Context, c *cli.Connection, of statement.Person, 
 	return "", ""
 }
 
-// warnOfRevivedSessions warns if unblocking a user could make a stolen browser login work again.
-func warnOfRevivedSessions(c *cli.Connection, of statement.Person, unblocked []api.SeenSubject) {
+// warnOfRevivedSessions warns if unblocking a user could make a stolen SSO session or browser login work again.
+func warnOfRevivedSessions(ctx context.Context, c *cli.Connection, of statement.Person, unblocked []api.SeenSubject) {
+	if cluster, err := c.Read(ctx, (*api.Client).Cluster); err == nil && cluster.Rules < feature.UnblockEndsSSO {
+		c.Term.Warn("under rules version %d, the earlier SSO sessions of %s work again; if one was stolen, block the user "+
+			"again, and see: pim-ssh cluster rules", cluster.Rules, of)
+	}
 	_, isMachine := c.Policy().Machines[of]
 	for _, one := range unblocked {
 		if !isMachine && c.Policy().Issuers[one.Issuer].SinceIssued {

@@ -37,7 +37,7 @@ var guesses = []struct{ words, parents, meant string }{
 	{"key list,subject list", "", "block --list"},
 	{"key,subject", "", "block NAME"},
 	{"join", "account", "login --no-sso CHAINFILE"},
-	{"setup", "account", "login --setup --no-sso"},
+	{"setup", "account", "login --setup --no-sso, or to undo it: pim-ssh login --remove"},
 	{"withdraw,return", "access", "cancel ID"},
 	{"withdraw", "policy", "policy decline --why TEXT"},
 	{"set", "policy", "policy edit KEY=VALUE"},

@@ -77,10 +77,10 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 		return nil, err
 	}
 	cluster, err := brokers.Cluster(ctx)
-	if err != nil { // Brokers of version 0.2.0 do not let stewards read the cluster status.
+	if err != nil {
 		return append(hostObstacles(seen, version), obstacle{
 			"the brokers did not report which rules they support: " + err.Error(),
-			"ask an operator to check pim-ssh cluster status, and upgrade pim-ssh-broker where it is old"}), nil
+			"ask an operator to check pim-ssh cluster status"}), nil
 	}
 	return append(brokerObstacles(cluster, policy.RulesFor(version)), hostObstacles(seen, version)...), nil
 }

@@ -397,7 +397,7 @@ func (f EndFlags) timeout() (time.Duration, error) {
 	return timeout.Std(), err
 }
 
-// Register adds the flags to a command. Only a command that ends grants gets --wait and --no-wait.
+// Register adds the flags to a command.
 func (f *EndFlags) Register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.reason, "why", "", "the reason; this `TEXT` is kept in the audit log")
 	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "succeed even if a host has not confirmed that the grant has ended")

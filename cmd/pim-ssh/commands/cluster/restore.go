@@ -371,9 +371,11 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 
 func (r *restoration) print(body statement.Restore, lost blocklist.Blocks) error {
 	if rules := r.auditLog.State.Rules(); rules < event.Rules {
-		r.Term.Warn("warning: the brokers will return to rules version %d, which lacks the safeguards of version %d; below "+
-			"version 8, earlier SSO sessions work again, even those of blocked users. As soon as the brokers are up, run: "+
-			"pim-ssh cluster rules %[2]d", rules, event.Rules)
+		r.Term.Warn("warning: the brokers will return to rules version %d, which lacks the safeguards of version %d. "+
+			"As soon as the brokers are up, run: pim-ssh cluster rules %[2]d", rules, event.Rules)
+		if rules < feature.RestoreEndsSSO && len(r.Policy().Issuers) > 0 {
+			r.Term.Warn("until then, earlier SSO sessions work again, even those of blocked users")
+		}
 	}
 	if r.JSON() {
 		return r.Term.JSON(restoreJSON{File: r.flags.file, Epoch: body.Epoch, Events: body.Size, Root: body.Root,

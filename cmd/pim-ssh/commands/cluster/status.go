@@ -40,8 +40,8 @@ exits with status 69. It then assumes that every broker in the policy is a voter
 				env.Term.Warn("cannot save epoch %d for a later restore: %v", shown.Epoch, err)
 			}
 			if shown.Rules < event.Rules {
-				env.Term.Warn("warning: rules version %d lacks the safeguards of version %d; to finish the upgrade, run: "+
-					"pim-ssh cluster rules %[2]d", shown.Rules, event.Rules)
+				env.Term.Warn("warning: rules version %d lacks the safeguards of version %d; to finish the upgrade, see: "+
+					"pim-ssh cluster rules", shown.Rules, event.Rules)
 			}
 			return cmp.Or(printCluster(env, shown), shown.CheckClocks())
 		},

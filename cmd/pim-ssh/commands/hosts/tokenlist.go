@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/lib/bounded"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/hostverify"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
@@ -38,6 +39,11 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	c, life, err := connectAsOperator(ctx, env, flags)
 	if err != nil {
 		return err
+	}
+	if flags.signOnce {
+		if cluster, err := c.Read(ctx, (*api.Client).Cluster); err != nil || cluster.Rules < feature.TokenBatches {
+			return cmp.Or[error](err, broker.Refuse(broker.Invalid, "rules-too-old", feature.TokenBatches))
+		}
 	}
 
 	var names []statement.HostName
