@@ -100,7 +100,7 @@ func (f filler) fillStruct(v reflect.Value, n *Node, what string) {
 	for _, pair := range f.merged(n, what) {
 		key := pair.Key.Text
 		switch field, known := fields[key]; {
-		case f.Full() || !f.checkNewKey(seen, pair.Key):
+		case f.Full(), !f.checkNewKey(seen, pair.Key):
 		case known:
 			f.fill(field, pair.Value, key)
 		case slices.Contains(f.keys, key):

@@ -94,6 +94,9 @@ func (r *Reader) checkNewKey(seen firstLines, key *Node) bool {
 
 // ReportUnknown reports a key that is not among the allowed ones. It returns the key that was probably meant, or "".
 func (r *Reader) ReportUnknown(p Pair, allowed []string) string {
+	if r.Full() { // the search is slow, and a file may have very many keys
+		return ""
+	}
 	meant, found := text.Nearest(Shorten(p.Key), allowed)
 	if found {
 		r.ReportAt(p.At, "unknown key %q: did you mean %q?", Shorten(p.Key), meant)
