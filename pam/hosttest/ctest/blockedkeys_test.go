@@ -74,11 +74,11 @@ func TestBlockedKeysAreFoundInEveryForm(t *testing.T) {
 		{"numbers with leading zeros", rsa + loginWith(sshStrings("ssh-rsa", "\x00e", "\x00\x00n")), blocked},
 		{"a number that is zero", rsa + loginWith(sshStrings("ssh-rsa", "\x00", "n")), "ok"},
 		{"a key that differs in its last field", rsa + loginWith(sshStrings("ssh-rsa", "e", "m")), "ok"},
-		{"the same fields in another type", runList + keyLine(sshStrings("ecdsa-sha2-nistp256", "curve", "point")) +
-			loginWith(sshStrings("ecdsa-sha2-nistp384", "curve", "point")), "ok"},
+		{"the same point on another curve", runList + keyLine(sshStrings("ecdsa-sha2-nistp256", "nistp256", "point")) +
+			loginWith(sshStrings("ecdsa-sha2-nistp384", "nistp384", "point")), "ok"},
 		{"the type with the most fields", runList + keyLine(sshStrings("ssh-dss", "p", "q", "g", "y")) +
 			loginWith(sshStrings("ssh-dss", "p", "q", "g", "y")), blocked},
-		{"an unknown type matches nothing", runList + keyLine(unknown) + loginWith(unknown), "ok"},
+		{"a type that the module does not know", runList + keyLine(unknown) + loginWith(unknown), blocked},
 		{"nothing is read after a length that is too long", list +
 			loginWith(sshStrings(ed25519Certificate)+tooLong+sshStrings("stolen")), "ok"},
 		{"a listed certificate blocks its key", runList + keyLine(signedBy(other, ed25519Certificate, "stolen")) +

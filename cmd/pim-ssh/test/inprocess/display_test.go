@@ -45,7 +45,7 @@ var misleading = map[string]func(*statement.Request){
 		r.Command = statement.Command{Account: "postgres", Text: "uptime" + strings.Repeat(" ", 980) + "; dropdb shop "}
 	},
 	"command-with-a-space-at-a-break": func(r *statement.Request) {
-		r.Command = statement.Command{Account: "postgres", Text: "rm -r /tmp/" + strings.Repeat("x", 58) + " /srv"}
+		r.Command = statement.Command{Account: "postgres", Text: "rm -r /tmp/" + strings.Repeat("x", 59) + " /srv"}
 	},
 }
 
