@@ -9,7 +9,7 @@ import (
 var adminField = roleField{
 	key: "admin",
 	read: func(r *reader, n *node, role *policy.Role) {
-		parseInto(r, n, "admin", &role.Admin, statement.ParseAdmin)
+		r.parseInto(n, "admin", &role.Admin, statement.ParseAdmin)
 	},
 	write: func(_ style, r policy.Role) string { return string(r.Admin) },
 	diff: diffValue("makes its holder %s", "no longer makes its holder an admin",

@@ -4,7 +4,7 @@ import "pim-ssh/broker/policy"
 
 // adminFactor reads the MFA that stewards or operators need.
 func (r *reader) adminFactor(n *node, what string) policy.FactorKind {
-	return factorNamed(oneOf(r, n, what, "none", policy.SecurityKey, policy.SecurityKeyTouch))
+	return factorNamed(r.oneOf(n, what, "none", policy.SecurityKey, policy.SecurityKeyTouch))
 }
 
 func (c *changes) adminFactor(who string, before, after policy.FactorKind) {

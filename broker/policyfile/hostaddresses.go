@@ -11,7 +11,7 @@ import (
 func (r *reader) hostAddresses(n *node) map[statement.HostName][]string {
 	byHost := map[statement.HostName][]string{}
 	r.eachKey(n, "host_addresses", func(e yamlfile.Pair) {
-		byHost[statement.HostName(e.Key)] = textList(r, e.Value, "a host's addresses", hostaddr.Parse)
+		byHost[statement.HostName(e.Key)] = r.textList(e.Value, "a host's addresses", hostaddr.Parse)
 	})
 	return byHost
 }

@@ -30,7 +30,7 @@ func (r *reader) hostLabels(n *node) (entries []policy.HostLabels) {
 	for _, item := range r.sequence(n, "host_labels", "of {hosts: […], labels: {…}}") {
 		var entry policy.HostLabels
 		r.object(item, "an entry of host_labels", nil,
-			listField(r, "hosts", true, &entry.Hosts, statement.ParseHostName),
+			r.listField("hosts", true, &entry.Hosts, statement.ParseHostName),
 			fieldOf("labels", true, &entry.Labels, r.labels),
 		)
 		entries = append(entries, entry)

@@ -24,7 +24,7 @@ func (r *reader) issuerKeys(n *node) (address string, keys []idtoken.Key) {
 	if n.Is(yamlfile.Text) {
 		return n.Text, nil
 	}
-	return "", items(r, n, "keys", "JSON Web Keys, or the URL of the identity provider's keys", r.webKey)
+	return "", r.items(n, "keys", "JSON Web Keys, or the URL of the identity provider's keys", r.webKey)
 }
 
 // webKey reads one JSON Web Key. The provider's JSON is valid YAML, so it can be pasted unchanged.

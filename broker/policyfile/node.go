@@ -34,13 +34,13 @@ func (r *reader) textField(name string, required bool, into *string) field {
 }
 
 // parsedField returns a field whose value is a string that parse accepts.
-func parsedField[T any](r *reader, name string, required bool, into *T, parse func(string) (T, error)) field {
-	return field{name, required, func(n *node) { parseInto(r, n, name, into, parse) }}
+func (r *reader) parsedField[T any](name string, required bool, into *T, parse func(string) (T, error)) field {
+	return field{name, required, func(n *node) { r.parseInto(n, name, into, parse) }}
 }
 
 // listField returns a field whose value is a list of strings that parse accepts.
-func listField[T ~string](r *reader, name string, required bool, into *[]T, parse func(string) (T, error)) field {
-	return field{name, required, func(n *node) { *into = textList(r, n, name, parse) }}
+func (r *reader) listField[T ~string](name string, required bool, into *[]T, parse func(string) (T, error)) field {
+	return field{name, required, func(n *node) { *into = r.textList(n, name, parse) }}
 }
 
 // whereFrom has hints for the "missing key" error that say where to get the key's value.
@@ -100,7 +100,7 @@ func (r *reader) text(n *node, what string) (string, bool) {
 }
 
 // textList reads a list of text without repetitions, and returns it sorted.
-func textList[T ~string](r *reader, n *node, what string, parse func(string) (T, error)) []T {
+func (r *reader) textList[T ~string](n *node, what string, parse func(string) (T, error)) []T {
 	list := []T{}
 	held := map[T]bool{}
 	for _, item := range r.sequence(n, what, "such as [a, b]") {
@@ -124,7 +124,7 @@ func textList[T ~string](r *reader, n *node, what string, parse func(string) (T,
 }
 
 // parseInto reads text with a parser and stores the result.
-func parseInto[T any](r *reader, n *node, what string, into *T, parse func(string) (T, error)) {
+func (r *reader) parseInto[T any](n *node, what string, into *T, parse func(string) (T, error)) {
 	written, is := r.text(n, what)
 	if !is {
 		return
@@ -150,7 +150,7 @@ func (r *reader) number(n *node, what string) int {
 }
 
 // mapField returns a field whose value maps names to values, such as "roles". Invalid names are reported and skipped.
-func mapField[K comparable, V any](r *reader, name string, required bool, into *map[K]V, parse func(string) (K, error),
+func (r *reader) mapField[K comparable, V any](name string, required bool, into *map[K]V, parse func(string) (K, error),
 	read func(yamlfile.Pair) V) field {
 	return field{name, required, func(n *node) {
 		values := map[K]V{}
@@ -168,7 +168,7 @@ func mapField[K comparable, V any](r *reader, name string, required bool, into *
 
 // oneOf reads a string, and reports an error unless it is one of the given choices. The caller must pass at least two
 // choices.
-func oneOf[T ~string](r *reader, n *node, what string, words ...T) T {
+func (r *reader) oneOf[T ~string](n *node, what string, words ...T) T {
 	written, is := r.text(n, what)
 	if is && !slices.Contains(words, T(written)) {
 		last := len(words) - 1

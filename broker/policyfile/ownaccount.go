@@ -12,7 +12,7 @@ import (
 var ownAccountField = roleField{
 	key: "own_account",
 	read: func(r *reader, n *node, role *policy.Role) {
-		parseInto(r, n, "own_account", &role.OwnAccount, policy.ParseOwnAccount)
+		r.parseInto(n, "own_account", &role.OwnAccount, policy.ParseOwnAccount)
 	},
 	write: func(s style, r policy.Role) string { return when(r.OwnAccount != "", scalar(s, r.OwnAccount)) },
 	diff: func(c roleChange) {
@@ -45,7 +45,7 @@ func (r *reader) listedKeysOnly(n *node) *policy.ListedKeysOnly {
 	only := &policy.ListedKeysOnly{}
 	r.object(n, "listed_keys_only", nil,
 		fieldOf("hosts", true, &only.Hosts, r.selector),
-		listField(r, "except", false, &only.Except, statement.ParseAccount),
+		r.listField("except", false, &only.Except, statement.ParseAccount),
 	)
 	return only
 }

@@ -64,7 +64,7 @@ func splitKey(written string) (key statement.Key, comment string) {
 }
 
 func (r *reader) passkeys(n *node) []statement.Key {
-	return textList(r, n, "passkeys", func(written string) (statement.Key, error) {
+	return r.textList(n, "passkeys", func(written string) (statement.Key, error) {
 		public, err := ParsePasskey(written)
 		return public.Key, err
 	})

@@ -21,8 +21,8 @@ func (r *reader) pool(e yamlfile.Pair) policy.Pool {
 		fieldOf("networks", true, &pool.Networks, r.networks),
 		scalarField("most", true, &pool.Most, r.number),
 		scalarField("silence", false, &pool.Silence, r.duration),
-		listField(r, "keys", false, &pool.Keys, parseKey),
-		parsedField(r, "by", false, &pool.By, statement.ParsePerson),
+		r.listField("keys", false, &pool.Keys, parseKey),
+		r.parsedField("by", false, &pool.By, statement.ParsePerson),
 		r.textField("instance", false, &pool.Instance),
 	)
 	return pool

@@ -19,7 +19,7 @@ func (r *reader) hours(n *node) *policy.Hours {
 	r.object(n, "hours", nil,
 		fieldOf("zone", true, &hours.Zone, r.zone),
 		field{"weekly", true, func(n *node) {
-			for _, spans := range items(r, n, "weekly", `time ranges such as "mon-fri 08:00-18:00"`, r.spans) {
+			for _, spans := range r.items(n, "weekly", `time ranges such as "mon-fri 08:00-18:00"`, r.spans) {
 				hours.Weekly = append(hours.Weekly, spans...)
 			}
 		}},

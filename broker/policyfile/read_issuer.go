@@ -30,12 +30,12 @@ func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
 		fieldOf("ca", false, &i.CA, r.certificates),
 		scalarField("client", false, &i.Client, r.typed),
 		scalarField("client_secret", false, &i.ClientSecret, r.typed),
-		listField(r, "scopes", false, &i.Scopes, parseScope),
+		r.listField("scopes", false, &i.Scopes, parseScope),
 		scalarField("subject", false, &i.Subject, r.typed),
 		scalarField("name", false, &i.Name, r.typed),
 		scalarField("account", false, &i.Account, r.typed),
 		fieldOf("groups", false, &i.Groups, r.groupsClaim),
-		parsedField(r, "domain", false, &i.Domain, parseDomain),
+		r.parsedField("domain", false, &i.Domain, parseDomain),
 		fieldOf("claims", false, &i.Claims, r.claims),
 		fieldOf("second_factor", false, &i.SecondFactor, r.factorClaims),
 		fieldOf("since", false, &i.SinceIssued, r.since),
@@ -114,7 +114,7 @@ func (r *reader) factorClaims(n *node) map[string][]string {
 	r.eachKey(n, "second_factor", func(e yamlfile.Pair) {
 		value := func(n *node) string { return r.typed(n, "a value of "+yamlfile.Shorten(e.Key)) }
 		if e.Value.Is(yamlfile.List) {
-			claims[e.Key] = items(r, e.Value, yamlfile.Shorten(e.Key), "values", value)
+			claims[e.Key] = r.items(e.Value, yamlfile.Shorten(e.Key), "values", value)
 		} else {
 			claims[e.Key] = []string{value(e.Value)}
 		}
@@ -124,7 +124,7 @@ func (r *reader) factorClaims(n *node) map[string][]string {
 
 // since reads the "since" key, and reports whether the login time comes from the iat claim instead of auth_time.
 func (r *reader) since(n *node) bool {
-	return oneOf(r, n, "since", "auth_time", "iat") == "iat"
+	return r.oneOf(n, "since", "auth_time", "iat") == "iat"
 }
 
 func (r *reader) machines(n *node) map[statement.Person]policy.Machine {
@@ -137,7 +137,7 @@ func (r *reader) machines(n *node) map[statement.Person]policy.Machine {
 		}
 		m := policy.Machine{Lasts: defaultMachineLasts}
 		r.object(e.Value, "a workload identity", nil,
-			parsedField(r, "issuer", true, &m.Issuer, statement.ParseIssuerName),
+			r.parsedField("issuer", true, &m.Issuer, statement.ParseIssuerName),
 			fieldOf("claims", true, &m.Claims, r.claims),
 			scalarField("lasts", false, &m.Lasts, r.duration),
 		)
@@ -154,7 +154,7 @@ func (r *reader) subject(e yamlfile.Pair) string {
 
 // auditors reads the list of auditors and splits it into users and directory groups.
 func (r *reader) auditors(n *node) (people []statement.Person, groups []policy.Name) {
-	names := textList(r, n, "auditors", func(written string) (policy.Name, error) {
+	names := r.textList(n, "auditors", func(written string) (policy.Name, error) {
 		if _, inDirectory := policy.Name(written).Issuer(); inDirectory {
 			return policy.Name(written), nil
 		}

@@ -34,23 +34,23 @@ func (r *reader) policy(root *node) File {
 		}},
 		fieldOf("people", true, &d.People, r.people),
 		fieldOf("groups", false, &d.Groups, r.groups),
-		mapField(r, "issuers", false, &d.Issuers, statement.ParseIssuerName, r.issuer),
+		r.mapField("issuers", false, &d.Issuers, statement.ParseIssuerName, r.issuer),
 		fieldOf("machines", false, &d.Machines, r.machines),
 		fieldOf("stewards", true, &d.Stewards, r.stewards),
-		listField(r, "operators", true, &d.Operators, statement.ParsePerson),
+		r.listField("operators", true, &d.Operators, statement.ParsePerson),
 		scalarField("operator_second_factor", false, &d.OperatorSecondFactor, r.adminFactor),
 		field{"auditors", true, func(n *node) { d.Auditors, d.AuditorGroups = r.auditors(n) }},
-		listField(r, "blockers", false, &d.Blockers, statement.ParsePerson),
-		mapField(r, "brokers", true, &d.Brokers, statement.ParseBrokerName, r.broker),
-		mapField(r, "pools", false, &d.Pools, statement.ParsePoolName, r.pool),
-		mapField(r, "roles", false, &d.Roles, statement.ParseRoleName, r.role),
+		r.listField("blockers", false, &d.Blockers, statement.ParsePerson),
+		r.mapField("brokers", true, &d.Brokers, statement.ParseBrokerName, r.broker),
+		r.mapField("pools", false, &d.Pools, statement.ParsePoolName, r.pool),
+		r.mapField("roles", false, &d.Roles, statement.ParseRoleName, r.role),
 		fieldOf("console", false, &d.Console, r.console),
 		fieldOf("breakglass", false, &d.Breakglass, r.breakglass),
 		fieldOf("alerts", false, &d.Alerts, r.alerts),
 		fieldOf("listed_keys_only", false, &d.ListedKeysOnly, r.listedKeysOnly),
 		fieldOf("recordings", false, &d.Recordings, r.recordings),
 		fieldOf("daily_budget", false, &d.DailyBudget, r.dailyBudget),
-		parsedField(r, "page", false, &d.Page, policy.ParseApprovalServer),
+		r.parsedField("page", false, &d.Page, policy.ParseApprovalServer),
 		fieldOf("archive", false, &d.Archive, r.archive),
 		field{"host_labels", false, func(n *node) {
 			d.HostLabels = r.hostLabels(n)
@@ -91,9 +91,9 @@ func (r *reader) people(n *node) map[statement.Person]policy.PersonEntry {
 		}
 		var one policy.PersonEntry
 		r.object(e.Value, "a user", notYetInPerson,
-			listField(r, "keys", true, &one.Keys, public),
-			parsedField(r, "account", false, &one.Account, statement.ParseAccount),
-			mapField(r, "subjects", false, &one.Subjects, statement.ParseIssuerName, r.subject),
+			r.listField("keys", true, &one.Keys, public),
+			r.parsedField("account", false, &one.Account, statement.ParseAccount),
+			r.mapField("subjects", false, &one.Subjects, statement.ParseIssuerName, r.subject),
 			fieldOf("passkeys", false, &one.Passkeys, r.passkeys),
 		)
 		people[person] = one
@@ -144,7 +144,7 @@ func parseKey(written string) (statement.Key, error) {
 func (r *reader) groups(n *node) map[policy.GroupName][]statement.Person {
 	groups := map[policy.GroupName][]statement.Person{}
 	r.eachKey(n, "groups", func(e yamlfile.Pair) {
-		groups[policy.GroupName(e.Key)] = textList(r, e.Value, "group "+e.Key, statement.ParsePerson)
+		groups[policy.GroupName(e.Key)] = r.textList(e.Value, "group "+e.Key, statement.ParsePerson)
 	})
 	return groups
 }
@@ -153,7 +153,7 @@ func (r *reader) stewards(n *node) policy.Stewards {
 	var stewards policy.Stewards
 	r.object(n, "stewards", nil,
 		scalarField("threshold", true, &stewards.Threshold, r.number),
-		listField(r, "people", true, &stewards.People, statement.ParsePerson),
+		r.listField("people", true, &stewards.People, statement.ParsePerson),
 		scalarField("second_factor", false, &stewards.SecondFactor, r.adminFactor),
 		scalarField("delay", false, &stewards.Delay, r.duration),
 	)
@@ -183,9 +183,9 @@ func (r *reader) broker(e yamlfile.Pair) policy.Broker {
 	printed := keyFrom("what pim-brokerd init printed")
 	r.object(e.Value, "a broker", nil,
 		r.textField("address", true, &one.Address),
-		parsedField(r, "identity", true, &one.Identity, printed),
-		parsedField(r, "ca", true, &one.CA, printed),
-		parsedField(r, "log", true, &one.Log, printed),
+		r.parsedField("identity", true, &one.Identity, printed),
+		r.parsedField("ca", true, &one.CA, printed),
+		r.parsedField("log", true, &one.Log, printed),
 	)
 	return one
 }
@@ -204,7 +204,7 @@ func (r *reader) breakglass(n *node) *policy.Breakglass {
 	b := &policy.Breakglass{Longest: policy.BreakglassLongest, Delay: policy.BreakglassDelay}
 	r.object(n, "breakglass", nil,
 		scalarField("needed", true, &b.Needed, r.number),
-		mapField(r, "custodians", true, &b.Custodians, policy.ParseCustodianName, r.custodian),
+		r.mapField("custodians", true, &b.Custodians, policy.ParseCustodianName, r.custodian),
 		scalarField("longest", false, &b.Longest, r.duration),
 		scalarField("delay", false, &b.Delay, r.duration),
 	)
@@ -212,7 +212,7 @@ func (r *reader) breakglass(n *node) *policy.Breakglass {
 }
 
 func (r *reader) custodian(e yamlfile.Pair) (key statement.Key) {
-	parseInto(r, e.Value, "the key of custodian "+e.Key, &key, keyFrom("what pim-ssh breakglass keygen printed"))
+	r.parseInto(e.Value, "the key of custodian "+e.Key, &key, keyFrom("what pim-ssh breakglass keygen printed"))
 	return key
 }
 
@@ -243,6 +243,6 @@ func (r *reader) severity(n *node) (severity policy.Severity) {
 	if n.Text == "false" {
 		return policy.Off
 	}
-	parseInto(r, n, "severity", &severity, policy.ParseSeverity)
+	r.parseInto(n, "severity", &severity, policy.ParseSeverity)
 	return severity
 }

@@ -43,7 +43,7 @@ func (r *reader) selector(n *node) policy.Selector {
 		return selector
 	}
 	r.object(n, "hosts", nil,
-		listField(r, "names", false, &selector.Names, statement.ParseHostName),
+		r.listField("names", false, &selector.Names, statement.ParseHostName),
 		fieldOf("labels", false, &selector.Labels, r.labels),
 	)
 	return selector
@@ -60,8 +60,8 @@ func (r *reader) sudo(n *node) []policy.SudoRule {
 	for _, item := range r.sequence(n, "sudo", "of {as: ACCOUNT, commands: […]}") {
 		var rule policy.SudoRule
 		r.object(item, "a sudo rule", nil,
-			parsedField(r, "as", true, &rule.As, statement.ParseAccount),
-			listField(r, "commands", true, &rule.Commands, policy.ParseCommand),
+			r.parsedField("as", true, &rule.As, statement.ParseAccount),
+			r.listField("commands", true, &rule.Commands, policy.ParseCommand),
 		)
 		rules = append(rules, rule)
 	}
@@ -95,7 +95,7 @@ func (r *reader) eligibilityReview(n *node) *policy.EligibilityReview {
 	r.object(n, "review", nil,
 		scalarField("every", true, &review.Every, r.duration),
 		scalarField("within", false, &review.Within, r.duration),
-		listField(r, "by", true, &review.By, anyName),
+		r.listField("by", true, &review.By, anyName),
 		field{"silence", true, func(n *node) {
 			written, is := r.text(n, "silence")
 			review.SilenceRemoves = written == "remove"
@@ -109,7 +109,7 @@ func (r *reader) eligibilityReview(n *node) *policy.EligibilityReview {
 }
 
 func (r *reader) unixGroups(n *node) []policy.UnixGroup {
-	list := textList(r, n, "groups", policy.ParseUnixGroup)
+	list := r.textList(n, "groups", policy.ParseUnixGroup)
 	if n.Is(yamlfile.List) && len(list) == 0 && r.Problems() == 0 {
 		r.Report(n, "groups is empty: leave it out")
 	}
@@ -130,7 +130,7 @@ func (r *reader) onFinding(n *node) policy.OnFinding {
 func anyText(written string) (string, error) { return written, nil }
 
 // items reads a list whose members are not plain text.
-func items[T any](r *reader, n *node, what, shape string, one func(*node) T) []T {
+func (r *reader) items[T any](n *node, what, shape string, one func(*node) T) []T {
 	if n.Kind != yamlfile.List {
 		r.Report(n, "%s must be a list of %s, not %s", what, shape, n.Kind)
 		return nil
@@ -170,7 +170,7 @@ func (r *reader) eligible(n *node) ([]policy.Name, []policy.Eligibility) {
 }
 
 func (r *reader) active(n *node) []policy.Eligibility {
-	return items(r, n, "active", "names and {who: backup, hosts: {names: [db1]}}",
+	return r.items(n, "active", "names and {who: backup, hosts: {names: [db1]}}",
 		func(item *node) policy.Eligibility {
 			if item.Is(yamlfile.Text) {
 				return policy.Eligibility{Who: policy.Name(item.Text)}
@@ -192,7 +192,7 @@ func (r *reader) eligibility(n *node) policy.Eligibility {
 	}
 
 	r.object(n, "an eligibility", nil,
-		parsedField(r, "who", true, &e.Who, anyName),
+		r.parsedField("who", true, &e.Who, anyName),
 		scalarField("from", false, &e.From, r.instant),
 		scalarField("until", false, &e.Until, r.end),
 		field{"hosts", false, func(n *node) { hosts := r.selector(n); e.Hosts = &hosts }},
@@ -210,7 +210,7 @@ func (r *reader) approvals(n *node) (policy.Approvals, []policy.Part) {
 		}
 		return policy.Approvals{None: n.Text == "none"}, nil
 	case yamlfile.List:
-		parts := items(r, n, "approvals", "{count: N, from: […]}", r.part)
+		parts := r.items(n, "approvals", "{count: N, from: […]}", r.part)
 		if len(parts) == 0 {
 			return policy.Approvals{}, nil
 		}
@@ -233,7 +233,7 @@ func (r *reader) part(n *node) policy.Part {
 	}
 	r.object(n, "approvals", nil,
 		scalarField("count", true, &part.Count, r.number),
-		listField(r, "from", true, &part.From, anyName),
+		r.listField("from", true, &part.From, anyName),
 	)
 	return part
 }
@@ -242,7 +242,7 @@ func (r *reader) fallback(n *node) policy.Fallback {
 	var fallback policy.Fallback
 	r.object(n, "a fallback", nil,
 		scalarField("after", true, &fallback.After, r.duration),
-		listField(r, "from", true, &fallback.From, anyName),
+		r.listField("from", true, &fallback.From, anyName),
 	)
 	return fallback
 }
@@ -272,7 +272,7 @@ func completeSecondFactor(role *policy.Role, given *node) {
 }
 
 func (r *reader) factor(n *node, what string) policy.FactorKind {
-	return factorNamed(oneOf(r, n, what, "none", policy.SecurityKey, policy.TOTP, policy.SignInFactor))
+	return factorNamed(r.oneOf(n, what, "none", policy.SecurityKey, policy.TOTP, policy.SignInFactor))
 }
 
 // factorNamed maps "none" to policy.NoFactor, which is omitted from a signed policy.
@@ -330,13 +330,13 @@ func (r *reader) hook(n *node) *policy.Hook {
 	hook := &policy.Hook{}
 	r.object(n, "a hook", nil,
 		r.textField("url", true, &hook.URL),
-		parsedField(r, "key", true, &hook.Key, parseKey),
+		r.parsedField("key", true, &hook.Key, parseKey),
 	)
 	return hook
 }
 
 func (r *reader) networks(n *node) []string {
-	list := textList(r, n, "networks", anyText)
+	list := r.textList(n, "networks", anyText)
 	if n.Is(yamlfile.List) && len(list) == 0 {
 		r.Report(n, "networks is empty: leave it out")
 	}

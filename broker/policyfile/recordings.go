@@ -60,7 +60,7 @@ func (r *reader) record(n *node) policy.Record {
 func (r *reader) recordings(n *node) *policy.Recordings {
 	recordings := &policy.Recordings{Keep: defaultKeep}
 	r.object(n, "recordings", nil,
-		listField(r, "recipients", true, &recordings.Recipients, parseRecipient),
+		r.listField("recipients", true, &recordings.Recipients, parseRecipient),
 		scalarField("keep", false, &recordings.Keep, r.duration),
 	)
 	return recordings

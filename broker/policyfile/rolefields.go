@@ -53,7 +53,7 @@ var roleFields = []roleField{
 	{
 		key: "accounts",
 		read: func(r *reader, n *node, role *policy.Role) {
-			role.Accounts = textList(r, n, "accounts", statement.ParseAccount)
+			role.Accounts = r.textList(n, "accounts", statement.ParseAccount)
 		},
 		write: func(s style, r policy.Role) string { return flowList(s, r.Accounts) },
 		diff:  roleChange.accounts,
@@ -74,7 +74,7 @@ var roleFields = []roleField{
 	{
 		key: "sudo_from",
 		read: func(r *reader, n *node, role *policy.Role) {
-			parseInto(r, n, "sudo_from", &role.SudoFrom, statement.ParseAccount)
+			r.parseInto(n, "sudo_from", &role.SudoFrom, statement.ParseAccount)
 		},
 		write: func(s style, r policy.Role) string { return when(r.SudoFrom != "", scalar(s, r.SudoFrom)) },
 		diff:  roleChange.sudoFrom,
@@ -139,7 +139,7 @@ var roleFields = []roleField{
 	{
 		key: "fallback", people: "from", // needs no explain function, because the one for "approvals" covers fallbacks
 		read: func(r *reader, n *node, role *policy.Role) {
-			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
+			role.Fallback = r.items(n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
 		},
 		write: style.fallback,
 		diff:  diffValue("accepts approvals %s", "has no fallback approvers", describeFallback),
@@ -230,7 +230,7 @@ var roleFields = []roleField{
 	{
 		key: "permit",
 		read: func(r *reader, n *node, role *policy.Role) {
-			role.Permit = textList(r, n, "permit", policy.ParsePermission)
+			role.Permit = r.textList(n, "permit", policy.ParsePermission)
 		},
 		write: func(s style, r policy.Role) string { return flowList(s, r.Permit) },
 		diff: diffValue("permits %s", "permits no forwarding",
@@ -274,7 +274,7 @@ var roleFields = []roleField{
 	{
 		key: "sign_in",
 		read: func(r *reader, n *node, role *policy.Role) {
-			parseInto(r, n, "sign_in", &role.SignIn, statement.ParseIssuerName)
+			r.parseInto(n, "sign_in", &role.SignIn, statement.ParseIssuerName)
 		},
 		write:   func(s style, r policy.Role) string { return when(r.SignIn != "", scalar(s, r.SignIn)) },
 		diff:    roleChange.signIn,
@@ -283,7 +283,7 @@ var roleFields = []roleField{
 	{
 		key: "trusts",
 		read: func(r *reader, n *node, role *policy.Role) {
-			role.Trusts = textList(r, n, "trusts", statement.ParseIssuerName)
+			role.Trusts = r.textList(n, "trusts", statement.ParseIssuerName)
 		},
 		write:   func(s style, r policy.Role) string { return flowList(s, r.Trusts) },
 		diff:    roleChange.trusts,

@@ -113,14 +113,14 @@ func (s *scenarios) file(root *node) Scenarios {
 	var list *node
 	s.object(root, "a scenario file", nil,
 		scalarField("at", false, &s.at, s.instant),
-		mapField(s.reader, "hosts", true, &s.hosts, statement.ParseHostName, s.hostLabels),
+		s.mapField("hosts", true, &s.hosts, statement.ParseHostName, s.hostLabels),
 		field{"scenarios", true, func(n *node) { list = n }},
 	)
 	if list == nil {
 		return Scenarios{}
 	}
 
-	read := Scenarios{Hosts: s.hosts, List: items(s.reader, list, "scenarios",
+	read := Scenarios{Hosts: s.hosts, List: s.items(list, "scenarios",
 		"{name: …, person: …, asks: …, hosts: […], then: …}", s.scenario)}
 	if len(read.List) > maxScenarios {
 		s.Report(list, "the file has %d scenarios, but the limit is %d", len(read.List), maxScenarios)
@@ -150,12 +150,12 @@ func (s *scenarios) scenario(n *node) Scenario {
 		scalarField("starts", false, &one.Starts, s.instant),
 		s.textField("reason", false, &one.Reason),
 		s.textField("ticket", false, &one.Ticket),
-		parsedField(s.reader, "command_as", false, &one.CommandAs, statement.ParseAccount),
+		s.parsedField("command_as", false, &one.CommandAs, statement.ParseAccount),
 		fieldOf("key", false, &one.Key, s.key),
 		fieldOf("sign_in", false, &one.SignIn, s.signIn),
-		parsedField(s.reader, "from", false, &one.From, parseAddress),
+		s.parsedField("from", false, &one.From, parseAddress),
 		field{"approved_by", false, func(n *node) {
-			one.Approvals = items(s.reader, n, "approved_by", "users and {who: bob, after: 10m}", s.approval)
+			one.Approvals = s.items(n, "approved_by", "users and {who: bob, after: 10m}", s.approval)
 		}},
 		fieldOf("then", true, &one.Then, s.ending),
 		scalarField("until", false, &one.Until, s.end),
@@ -187,7 +187,7 @@ func (s *scenarios) approval(n *node) Approval {
 		s.textField("why", false, &one.Why),
 		fieldOf("key", false, &one.Key, s.key),
 		fieldOf("sign_in", false, &one.SignIn, s.signIn),
-		parsedField(s.reader, "from", false, &one.From, parseAddress),
+		s.parsedField("from", false, &one.From, parseAddress),
 		fieldOf("hosts", false, &one.Hosts, s.hostList),
 		scalarField("for", false, &one.For, s.duration),
 	)
@@ -219,7 +219,7 @@ func (s *scenarios) uniqueName(n *node) string {
 
 func (s *scenarios) person(n *node, what string) statement.Person {
 	var person statement.Person
-	parseInto(s.reader, n, what, &person, statement.ParseAnyPerson)
+	s.parseInto(n, what, &person, statement.ParseAnyPerson)
 	if _, err := (SignIn{}).Of(s.doc, person); err != nil && person != "" {
 		s.Report(n, "%v", err)
 		return ""
@@ -229,7 +229,7 @@ func (s *scenarios) person(n *node, what string) statement.Person {
 
 func (s *scenarios) role(n *node) statement.RoleName {
 	var role statement.RoleName
-	parseInto(s.reader, n, "asks", &role, statement.ParseRoleName)
+	s.parseInto(n, "asks", &role, statement.ParseRoleName)
 	if _, known := s.doc.Roles[role]; !known && role != "" {
 		s.Report(n, "the policy has no role %q%s", role, suggestKey(string(role), s.doc.Roles))
 	}
@@ -238,7 +238,7 @@ func (s *scenarios) role(n *node) statement.RoleName {
 
 // hostList reads a list of host names. Each host must be declared, with its labels, at the top of the scenario file.
 func (s *scenarios) hostList(n *node) []statement.HostName {
-	hosts := textList(s.reader, n, "hosts", statement.ParseHostName)
+	hosts := s.textList(n, "hosts", statement.ParseHostName)
 	for _, host := range hosts {
 		if _, known := s.hosts[host]; !known {
 			s.Report(n, "host %q is not listed under hosts at the top of the file%s", host, suggestKey(string(host), s.hosts))
@@ -255,11 +255,11 @@ func suggestKey[K ~string, V any](word string, among map[K]V) string {
 }
 
 func (s *scenarios) key(n *node) KeyKind {
-	return oneOf(s.reader, n, "key", PlainKey, TouchKey, UnlistedKey)
+	return s.oneOf(n, "key", PlainKey, TouchKey, UnlistedKey)
 }
 
 func (s *scenarios) ending(n *node) Ending {
-	return oneOf(s.reader, n, "then", Granted, Pending, Refused)
+	return s.oneOf(n, "then", Granted, Pending, Refused)
 }
 
 // checkKey reports an error if the policy lists no key of this kind for the user.

@@ -94,12 +94,12 @@ func (s SignIn) check(doc *policy.Document) error {
 func (s *scenarios) signIn(n *node) SignIn {
 	var one SignIn
 	if n.Is(yamlfile.Text) {
-		parseInto(s.reader, n, "sign_in", &one.Issuer, statement.ParseIssuerName)
+		s.parseInto(n, "sign_in", &one.Issuer, statement.ParseIssuerName)
 		return one
 	}
 	s.object(n, "sign_in", nil,
-		parsedField(s.reader, "issuer", false, &one.Issuer, statement.ParseIssuerName),
-		listField(s.reader, "groups", false, &one.Groups, anyName),
+		s.parsedField("issuer", false, &one.Issuer, statement.ParseIssuerName),
+		s.listField("groups", false, &one.Groups, anyName),
 		scalarField("ago", false, &one.Ago, s.duration),
 		scalarField("second_factor", false, &one.SecondFactor, s.boolean),
 	)
