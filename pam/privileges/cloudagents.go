@@ -65,13 +65,14 @@ var cloudAgents = []CloudAgent{{
 	alsoStops: "Google's patching, OS policies and inventory",
 	units:     []string{"google-osconfig-agent"},
 }, {
-	Name:      "tailscale-ssh",
-	what:      "Tailscale SSH can log users in as root without sshd or sudo",
-	control:   "the ssh rules of your tailnet's policy let in",
-	turnOff:   "tailscale set --ssh=false, and from Tailscale 1.102 also --remote-config=false",
-	alsoStops: "all sessions through Tailscale SSH, perhaps your own, so first check that sshd lets you in",
-	units:     []string{"tailscaled"},
-	isOff:     tailscaleSSHIsOff,
+	Name:    "tailscale-ssh",
+	what:    "Tailscale SSH can log users in as root without sshd or sudo",
+	control: "the ssh rules of your tailnet's policy let in",
+	turnOff: "tailscale set --ssh=false",
+	alsoStops: "all sessions through Tailscale SSH, perhaps your own, so first check that sshd lets you in " +
+		"(if remote configuration is on, add --remote-config=false)",
+	units: []string{"tailscaled"},
+	isOff: tailscaleSSHIsOff,
 }, {
 	Name:      "teleport",
 	what:      "Teleport can log users in as root without sshd or sudo",
