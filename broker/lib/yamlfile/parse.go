@@ -113,6 +113,7 @@ func (r *Reader) reportSyntax(err *yaml.LoadError) {
 	case rest[0] == '*' && err.Stage != yaml.ParserStage:
 		r.reportUnknownAlias(begin, rest[1:strings.IndexAny(rest, " \t\n,]}")])
 	case r.plain && r.reportEarlierMistake(at):
+	case r.reportMissingColon(err):
 	case strings.IndexByte("@`%", rest[0]) >= 0:
 		r.ReportAt(begin, "invalid YAML: '%c' is a reserved character: put text that begins with it in quotes", rest[0])
 	default:
@@ -134,10 +135,22 @@ func describe(err *yaml.LoadError) string {
 // reportEarlierMistake checks the text before a syntax error. After wrong indentation or an open quote, the parser takes
 // the following lines for text, and fails only later.
 func (r *Reader) reportEarlierMistake(before Place) bool {
-	if root, _ := r.load(r.newCursor().moveTo(before)); root != nil {
+	if root, err := r.load(r.newCursor().moveTo(before)); root != nil {
 		r.checkPlain(root, nil)
+	} else if err != nil {
+		r.reportMissingColon(err)
 	}
 	return len(r.problems) > 0
+}
+
+// scanningKey is the context of the parser's error for a key that no colon and space follow.
+const scanningKey = "while scanning a simple key"
+
+func (r *Reader) reportMissingColon(err *yaml.LoadError) bool {
+	if err.ContextMsg == scanningKey {
+		r.ReportAt(placeOf(err.ContextMark), `invalid YAML: expected "key: value", with a colon and a space after the key`)
+	}
+	return err.ContextMsg == scanningKey
 }
 
 func (r *Reader) reportUnknownAlias(at Place, name string) {

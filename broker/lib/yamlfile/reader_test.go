@@ -171,3 +171,13 @@ func TestYAMLErrorsAreLimitedInNumberAndLength(t *testing.T) {
 		t.Errorf("got %q and %q", Shorten(fits), Shorten(fits+"b"))
 	}
 }
+
+func TestMissingColonOrSpaceIsReportedAtItsKey(t *testing.T) {
+	for _, source := range []string{"a:\n  b: 1\n  c\n    d: 2\n", "a:\n  b: 1\n  c:2\n  d: 3\n"} {
+		r := &Reader{Name: "f"}
+		r.Parse([]byte(source))
+		if err := r.Err(); err == nil || !strings.HasPrefix(err.Error(), `f:3:3: invalid YAML: expected "key: value"`) {
+			t.Errorf("%q: %v", source, err)
+		}
+	}
+}

@@ -20,7 +20,7 @@ type gap struct {
 // noteGapAt adds to gaps if a syntax error is due to one of these mistakes.
 func (r *Reader) noteGapAt(err *yaml.LoadError) {
 	at := placeOf(err.Mark)
-	lacksColon := err.ContextMsg == "while scanning a simple key"
+	lacksColon := err.ContextMsg == scanningKey
 	if lacksColon {
 		at = placeOf(err.ContextMark)
 	}

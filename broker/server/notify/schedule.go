@@ -22,7 +22,7 @@ const day = 24 * time.Hour
 func newSchedule(digest, quiet string) (s schedule, err error) {
 	interval, ok := statement.ParseDuration(cmp.Or(digest, "0s"))
 	if !ok || interval > statement.Day {
-		return s, fmt.Errorf("invalid digest %q: expected a duration such as 15m, at most 24h", digest)
+		return s, fmt.Errorf("invalid digest %q: expected whole units, such as 15m or 90m, up to 24h; for no digest, leave it out", digest)
 	}
 	s.digest = interval.Std()
 	if quiet == "" {
