@@ -33,7 +33,10 @@ var textFields = []string{"what", "verdict", "says", "stops", "changes", "gives"
 var refusalFields = []string{"why", "hint"}
 
 // liveFields are a host's JSON fields that come from its connection to a broker, and so change when the host stops.
-var liveFields = []string{"refusals", "policy_version", "finding_count"}
+var liveFields = []string{"refusals", "policy_version"}
+
+// checkFields are a host's JSON fields that come and go as it checks itself, and connects to brokers.
+var checkFields = []string{"checking", "findings", "finding_count"}
 
 // readEverything has several users run the commands that only read, with the given build, and returns the output.
 func (l *usedDeployment) readEverything(b build) answers {
@@ -135,6 +138,9 @@ func missing(where string, before, now any) []string {
 	case map[string]any:
 		is, _ := now.(map[string]any)
 		for name, value := range was {
+			if strings.Contains(where, ": host ") && slices.Contains(checkFields, name) {
+				continue
+			}
 			if _, there := is[name]; !there {
 				lost = append(lost, fmt.Sprintf("%s.%s is gone; it was %v", where, name, value))
 			} else if isText(was, name) && isProse(value) {

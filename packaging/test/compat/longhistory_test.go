@@ -27,7 +27,7 @@ func TestOldClientsStillWorkAfterAnUpgradeCompressesThePolicyHistory(t *testing.
 	l.users["erin"].mustRun(old, 0, "account", "whoami")
 	l.upgradeBrokers(today)
 	l.restartHost(today, "db1")
-	dave.mustRun(today, 0, "policy", "sign", "policy.yaml", "--out", "next")
+	dave.mustRun(today, 0, "policy", "sign", "policy.yaml", "--out", "next", "--if-revision", "30")
 	dave.mustRun(today, 0, "policy", "propose", "next")
 	l.raiseRules(today)
 	l.useGrant(today, "upgraded")
