@@ -16,7 +16,8 @@ import (
 
 // accessPackages are the packages, below broker, whose refusals TestAccessDecisionsMatchReferenceModelForEveryOutcome
 // must reach.
-var accessPackages = []string{".", "statement", "policy", "mfa", "idtoken", "idtoken/claims", "poolenrol", "hostverify"}
+var accessPackages = []string{".", "statement", "policy", "protocol/mfa", "protocol/idtoken",
+	"protocol/idtoken/claims", "protocol/poolenrol", "protocol/hostverify"}
 
 // accessUnreachable lists the refusal codes that TestAccessDecisionsMatchReferenceModelForEveryOutcome cannot reach,
 // each with the reason.

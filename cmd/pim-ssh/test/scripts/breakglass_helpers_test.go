@@ -63,11 +63,7 @@ func (s *script) custodianSSHD(ts *testscript.TestScript, _ bool, args []string)
 	ts.Check(err)
 	ts.Check(os.Chmod(dir, 0o755))
 	s.stops = append(s.stops, func() { os.RemoveAll(dir) })
-
-	// breakglass open puts a socket in XDG_RUNTIME_DIR. Its path may have only 107 bytes, and $WORK is too long for that.
-	s.shortWork = filepath.Join(dir, "work")
-	ts.Check(os.Symlink(s.work, s.shortWork))
-	s.shortenRuntimeDir(ts)
+	s.shortPaths(ts, false, nil)
 	accounts, err := os.ReadFile("/etc/passwd")
 	ts.Check(err)
 	accounts = append(accounts, "breakglass:x:990:990::/:/bin/sh\n"...)
@@ -97,7 +93,18 @@ func (s *script) custodianSSHD(ts *testscript.TestScript, _ bool, args []string)
 	}
 }
 
-// shortenRuntimeDir makes XDG_RUNTIME_DIR go through the link that custodianSSHD has made, if any.
+// shortPaths implements "shortpaths", which custodiansshd implies. breakglass open and drill put a socket in
+// XDG_RUNTIME_DIR. Its path may have only 107 bytes, and $WORK is too long for that.
+func (s *script) shortPaths(ts *testscript.TestScript, _ bool, _ []string) {
+	dir, err := os.MkdirTemp("", "pim-work")
+	ts.Check(err)
+	s.stops = append(s.stops, func() { os.RemoveAll(dir) })
+	s.shortWork = filepath.Join(dir, "work")
+	ts.Check(os.Symlink(s.work, s.shortWork))
+	s.shortenRuntimeDir(ts)
+}
+
+// shortenRuntimeDir makes XDG_RUNTIME_DIR go through the link that shortPaths has made, if any.
 func (s *script) shortenRuntimeDir(ts *testscript.TestScript) {
 	if rest, isInWork := strings.CutPrefix(ts.Getenv("XDG_RUNTIME_DIR"), s.work); isInWork && s.shortWork != "" {
 		ts.Setenv("XDG_RUNTIME_DIR", s.shortWork+rest)

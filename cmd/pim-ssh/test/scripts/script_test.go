@@ -177,6 +177,7 @@ var scriptCommands = map[string]func(*testscript.TestScript, bool, []string){
 	"securitykey":      withScript((*script).securityKey),
 	"session":          withScript((*script).session),
 	"settokenaddress":  withScript((*script).setTokenAddress),
+	"shortpaths":       withScript((*script).shortPaths),
 	"sshd":             withScript((*script).sshd),
 	"submit":           submit,
 	"sudorequest":      withScript((*script).sudoRequest),
