@@ -19,7 +19,7 @@ type answers map[string][]any
 
 // changingFields are JSON fields whose values may change with the time, the current leader or the build.
 var changingFields = []string{"version", "fresh", "last_seen", "reported_at", "leader", "leads", "behind",
-	"clock_ahead", "answers", "now", "signed_by", "spent", "root", "rules", "known", "ready"}
+	"clock_ahead", "answers", "now", "signed_by", "spent", "root", "rules", "known", "ready", "asked"}
 
 // countFields are JSON fields that hold counters, which may grow but must not shrink.
 var countFields = []string{"events", "statements", "grants", "residue_unchecked"}

@@ -93,14 +93,15 @@ func (s *script) custodianSSHD(ts *testscript.TestScript, _ bool, args []string)
 	}
 }
 
-// shortPaths implements "shortpaths", which custodiansshd implies. breakglass open and drill put a socket in
-// XDG_RUNTIME_DIR. Its path may have only 107 bytes, and $WORK is too long for that.
+// shortPaths implements "shortpaths", which custodiansshd implies. A socket's path may have only 107 bytes, and
+// $WORK is too long for that. So it sets $SHORTWORK to a link to $WORK, and uses that in XDG_RUNTIME_DIR.
 func (s *script) shortPaths(ts *testscript.TestScript, _ bool, _ []string) {
 	dir, err := os.MkdirTemp("", "pim-work")
 	ts.Check(err)
 	s.stops = append(s.stops, func() { os.RemoveAll(dir) })
 	s.shortWork = filepath.Join(dir, "work")
 	ts.Check(os.Symlink(s.work, s.shortWork))
+	ts.Setenv("SHORTWORK", s.shortWork)
 	s.shortenRuntimeDir(ts)
 }
 
