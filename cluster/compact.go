@@ -5,7 +5,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/cluster/storage"
 )
 
@@ -25,8 +29,9 @@ func (n *Node) compactEvents() {
 
 	look := time.NewTicker(compactEvery)
 	defer look.Stop()
-	for {
-		if n.machine.log.Len() >= logtree.Width {
+	for mayCompact := false; ; {
+		mayCompact = mayCompact || n.prepareCompaction(ctx)
+		if mayCompact {
 			n.compact(ctx)
 		}
 		select {
@@ -35,6 +40,26 @@ func (n *Node) compactEvents() {
 			return
 		}
 	}
+}
+
+// prepareCompaction reports whether this broker may start to store events in compressed files. It first takes a raft
+// snapshot with the new rules version, so that an interrupted migration continues even without a majority.
+func (n *Node) prepareCompaction(ctx context.Context) bool {
+	if _, end := n.SealedBundles(); end > 0 {
+		return true
+	}
+
+	isDue := false
+	_ = n.machine.read(func(state *fsm.State) { // if the node has failed, isDue stays false
+		isDue = state.Index() >= logtree.Width && state.Rules() >= feature.Compression
+	})
+	if !isDue {
+		return false
+	}
+
+	err := await(ctx, n.raft.Snapshot())
+	// ErrNothingNewToSnapshot means that the state is already in a snapshot.
+	return err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot)
 }
 
 // compact runs compaction steps until none is left or one fails.

@@ -132,7 +132,7 @@ func (m *migration) resetDisk() {
 func (m *migration) serveWithFault(at step, fault string) {
 	b3 := m.brokers["b3"]
 	b3.log.reset()
-	words := []string{"-D", "-f", "-qq", "--out", os.DevNull, "-P", m.file(at.file), "-e", "trace=" + at.call, "-e",
+	words := []string{"-D", "-f", "-qq", "-o", os.DevNull, "-P", m.file(at.file), "-e", "trace=" + at.call, "-e",
 		"inject=" + at.call + ":" + fault}
 	run := m.today.program(context.Background(), "pim-brokerd", "run", "--config", b3.config)
 	b3.start(m.t, exec.Command("strace", append(words, run.Args...)...))
