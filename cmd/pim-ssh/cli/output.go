@@ -84,7 +84,8 @@ func (e *Env) redirect(path string, run func() error) error {
 	err := atomicfile.WriteStream(path, 0o600, func(file *os.File) error {
 		e.Stdout = file
 		e.OpenTerminal()
-		if outcome = run(); outcome != nil && !errors.Is(outcome, ErrIncomplete) {
+		outcome = run()
+		if outcome != nil && !errors.Is(outcome, ErrIncomplete) {
 			return outcome
 		}
 		return e.Results.Err()
