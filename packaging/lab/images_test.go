@@ -57,9 +57,9 @@ type checkResult struct {
 }
 
 // writtenSinceStamp is a shell command that lists the files and directories changed since /srv/stamp was touched. It
-// skips those of systemd and the journal.
+// skips those of systemd and the journal, and the time of /run/pim-ssh itself, where check tries a PAM stack.
 const writtenSinceStamp = `find /etc /usr /var /run /tmp /dev/shm /root /home \( -path /var/log/journal -o -path /run/log \
-	-o -path /run/systemd -o -path /run/user -o -path /run/host \) -prune -o -cnewer /srv/stamp -print`
+	-o -path /run/systemd -o -path /run/user -o -path /run/host \) -prune -o ! -path /run/pim-ssh -cnewer /srv/stamp -print`
 
 // check runs `pim-hostd check` and returns its result. The test fails unless it exits with code, prints words, and
 // changes nothing on the host.
