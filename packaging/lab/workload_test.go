@@ -247,6 +247,10 @@ func (w *workload) losePower(t *testing.T) {
 	// running agent deleted one meanwhile.
 	w.onWorkloadHosts(t, `unshare --mount sh -ec 'umount -l /var/lib/pim-ssh
 		rsync -aI --delete --exclude /filler /mnt/ /var/lib/pim-ssh || [ $? = 24 ]'`)
+	commandsAreOverdue := time.Now().Add(32 * time.Second)
 	w.powerCycle(t)
 	w.work(t)
+	// The start of a sudo run may have survived without its command. Auditors expect that command until the host signs
+	// a report 30 seconds later, so the grants must not end before then.
+	wait.Within(t, "the lost commands to be overdue", timeout, func() bool { return time.Now().After(commandsAreOverdue) })
 }
