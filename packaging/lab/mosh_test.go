@@ -3,6 +3,7 @@
 package lab
 
 import (
+	"strings"
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
@@ -34,6 +35,10 @@ func TestMoshSessionIsEitherKilledOrReportedAsUnrecorded(t *testing.T) {
 	t.Run("record: required", func(t *testing.T) {
 		id := s.grant(t, "erin", "strict@db1", "10m", "bob")
 		s.awaitSuccess(t, "db1", "root", "journalctl -u pim-hostd | grep 'grant open.*"+id+"'")
+		// The host refuses such a login until it has checked itself under the new revision.
+		wait.Within(t, "db1 to finish its checks", timeout, func() bool {
+			return !strings.Contains(s.pim(t, "dave", "host", "show", "db1", "--json").Want(t, 0).Out, `"checking"`)
+		})
 		shell := mosh(t, "erin")
 		s.awaitPlayed(t, id, 1, gap)
 		wait.Within(t, "the agent to end mosh-server", timeout, func() bool { return isGone(t) })
