@@ -84,6 +84,15 @@ func (c *checker) checkVersion(path []string, since int) {
 	}
 }
 
+// checkNewKey refuses a type of key that the document's version does not have. Unlike a setting, a key does not raise
+// the version by itself, because users do not choose its type: a new colleague's key must not cut off older hosts.
+func (c *checker) checkNewKey(path []string, what, older string) {
+	if c.doc.V < NewKeysVersion {
+		c.report(path, "%s requires policy version %d, but this deployment has version %d: once every program is upgraded, "+
+			"run pim-ssh policy renew --upgrade; until then, use a key from: %s", what, NewKeysVersion, c.doc.V, older)
+	}
+}
+
 func (c *checker) checkDuration(path []string, d statement.Seconds) {
 	if d < 1 || d > MaxWindow {
 		c.report(path, "must be between 1s and 7d")

@@ -2,6 +2,10 @@ package policy
 
 import "pim-ssh/broker/statement"
 
+// NewKeysVersion is the first version that has P-384, P-521 and post-quantum keys. No program creates or reports such a
+// key for an older policy, which hosts and clients of release 0.7.0 may be using.
+const NewKeysVersion = 9
+
 // GrantKeyType returns the type of SSH key that clients should generate for grants. Brokers and hosts do not enforce
 // it.
 //
