@@ -84,15 +84,6 @@ func (c *checker) checkVersion(path []string, since int) {
 	}
 }
 
-// checkNewKey refuses a type of key that the document's version does not have. Unlike a setting, a key does not raise
-// the version by itself, because users do not choose its type: a new colleague's key must not cut off older hosts.
-func (c *checker) checkNewKey(path []string, what, older string) {
-	if c.doc.V < NewKeysVersion {
-		c.report(path, "%s requires policy version %d, but this deployment has version %d: once every program is upgraded, "+
-			"run pim-ssh policy renew --upgrade; until then, use a key from: %s", what, NewKeysVersion, c.doc.V, older)
-	}
-}
-
 func (c *checker) checkDuration(path []string, d statement.Seconds) {
 	if d < 1 || d > MaxWindow {
 		c.report(path, "must be between 1s and 7d")
@@ -191,11 +182,7 @@ func (c *checker) checkKeys(path []string, keys []statement.Key, person string, 
 	}
 	c.checkSet(path, keys)
 	for _, key := range keys {
-		if !c.isDecoded || key.IsPasskey() {
-			if _, err := statement.ParseKey(string(key)); err != nil {
-				c.report(below(path, string(key)), "%v", err)
-			}
-		}
+		c.checkKey(below(path, string(key)), key, statement.ForUser, olderKeyHint)
 		if other, taken := owners[key]; taken && other != person {
 			c.report(below(path, string(key)), "is already a key of %s: two users cannot share a key", other)
 		}

@@ -43,8 +43,8 @@ func backupCommand(env *cli.Env) *cobra.Command {
 keep running, and verified in the same way as by pim-ssh audit verify. You must be an operator or an
 auditor.
 
-The backup is encrypted to the public keys given with --to. Create one with --new-key or audit keygen,
-and do not store it on the brokers. A backup does not contain the brokers' private keys. If the
+The backup is encrypted to the public keys given with --to. Create one with --new-key or audit
+keygen, and keep it off the brokers. A backup does not contain the brokers' private keys. If the
 brokers have dropped archived events, it contains only their archive snapshot, so keep the archive.
 
 If you give a directory, backups are incremental: each run adds one part with the new events. When
