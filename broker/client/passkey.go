@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/ed25519"
 	"fmt"
 
 	"golang.org/x/crypto/ssh"
@@ -20,7 +21,7 @@ import (
 type Draft struct {
 	Kind    statement.Kind
 	Payload []byte
-	Seed    []byte // the secret seed of the session key, which signs read-only API calls; set only by DraftSession
+	Seed    []byte // the secret Ed25519 seed of the session key, which signs read-only API calls; set only by DraftSession
 }
 
 // Challenge returns the challenge for navigator.credentials.get.
@@ -60,12 +61,12 @@ func (c *Client) DraftSession(life statement.Seconds) (Draft, error) {
 	if err != nil {
 		return Draft{}, err
 	}
-	made, key, err := c.newSessionKey()
+	private, key, err := NewKey(c.config.Random)
 	if err != nil {
 		return Draft{}, err
 	}
 	d, err := c.draft(statement.Session{Head: head, Key: key, Until: head.NotAfter})
-	d.Seed = made.Seed
+	d.Seed = private.Seed()
 	return d, err
 }
 
@@ -107,9 +108,13 @@ func (c *Client) StartSession(d Draft, tap Tap) error {
 		return err
 	}
 	session, isSession := opened.Body.(statement.Session)
-	reads, err := session.Key.SignerFromSeed(d.Seed)
-	if !isSession || err != nil {
+	if !isSession || len(d.Seed) != ed25519.SeedSize {
 		return fmt.Errorf("%w: the draft was not created by DraftSession", ErrArgument)
+	}
+
+	reads, err := ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(d.Seed))
+	if err != nil {
+		return err
 	}
 
 	c.passkey = &passkeySession{proof, opened.Signers[0].Key, reads, session.Until}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
@@ -69,10 +70,10 @@ func parseJobKey(line string) (statement.Key, error) {
 	key := statement.Key(strings.Join(words[:min(2, len(words))], " "))
 	public := key.Public()
 	isCanonical := public != nil && string(ssh.MarshalAuthorizedKey(public)) == string(key)+"\n"
-	if isCanonical && key.Type() == ssh.KeyAlgoRSA {
+	if isCanonical && slices.Contains([]string{ssh.KeyAlgoRSA, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521}, key.Type()) {
 		return key, nil
 	}
-	return statement.ForUser.Parse(string(key))
+	return statement.ParseKey(string(key))
 }
 
 // AuthorizedKey returns the key's authorized_keys line, without a newline. The "restrict" option forbids a terminal and

@@ -23,7 +23,7 @@ func (r Removal) check() error {
 	return firstError(
 		r.Head.check(KindRemoval, byPerson),
 		checkParses("name", r.Name, ParseHostName),
-		checkParses("identity", r.Identity, ForHost.Parse),
+		checkIdentity("identity", r.Identity),
 		inField("why", CheckText(r.Why, MaxReason)),
 	)
 }

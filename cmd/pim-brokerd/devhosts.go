@@ -47,12 +47,10 @@ func (d *deployment) startHost(ctx context.Context, name statement.HostName) err
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	key, err := makeKey(d.chain.Current().KeyType(), path, string(name))
-	if err != nil {
+	if _, err := makeKey(statement.Ed25519, path, string(name)); err != nil {
 		return err
 	}
-	text, _ := os.ReadFile(path) // makeKey has just read or written it
-	private, err := statement.ParsePrivateKey(text)
+	private, key, err := readIdentity(path)
 	if err != nil {
 		return err
 	}
@@ -87,7 +85,7 @@ func (d *deployment) startHost(ctx context.Context, name statement.HostName) err
 
 // enrol registers the simulated host with the broker. Its enrolment token is signed by dave, the trial's operator.
 func (h *devHost) enrol(ctx context.Context) error {
-	once, onceKey, err := h.chain.Current().KeyType().NewKey(rand.Reader)
+	once, onceKey, err := statement.Ed25519.NewKey(rand.Reader)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,7 @@ package main
 
 import (
 	"bytes"
-	"crypto"
+	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
 	"fmt"
@@ -27,14 +27,14 @@ func onlyBrokerKeysSpeakRaft(t *testing.T, r *testCluster) {
 	follower := r.follower()
 	address := r.brokers[follower].address
 	pins := []statement.Key{r.deployment.Chain.Current().Brokers[follower].Identity}
-	broker := func(name statement.BrokerName) crypto.Signer {
-		id, err := readIdentity(filepath.Join(r.brokers[name].dir, identityFile))
+	broker := func(name statement.BrokerName) ed25519.PrivateKey {
+		private, _, err := readIdentity(filepath.Join(r.brokers[name].dir, identityFile))
 		r.must(err)
-		return id.private
+		return private
 	}
 	person, _ := brokertest.PrivateKey(t)
 	for name, try := range map[string]struct {
-		key    crypto.Signer
+		key    ed25519.PrivateKey
 		enters bool
 	}{
 		"another broker's key":   {broker(r.leader()), true},
@@ -133,9 +133,9 @@ func unlistedBrokerIsRefused(t *testing.T, r *testCluster) {
 	if events, err := calls.Events(t.Context(), leader, 0); err == nil {
 		t.Errorf("it was shown %d events", len(events))
 	}
-	id, err := readIdentity(filepath.Join(r.brokers[gone].dir, identityFile))
+	private, _, err := readIdentity(filepath.Join(r.brokers[gone].dir, identityFile))
 	r.must(err)
-	own, err := api.SelfSigned(rand.Reader, id.private)
+	own, err := api.SelfSigned(rand.Reader, private)
 	r.must(err)
 	if said := refusalMessage(t, leader.Address,
 		api.ClientTLS(api.ProtocolRaft, []statement.Key{leader.Identity}, &own), string(gone)); !strings.HasPrefix(said,

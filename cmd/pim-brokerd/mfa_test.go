@@ -59,7 +59,11 @@ func (r *testCluster) enrolFactor(person statement.Person) (totp.Seed, uint64) {
 	r.t.Helper()
 	seed, err := totp.Generate(rand.Reader, person)
 	r.must(err)
-	sealed, err := totp.Seal(seed, r.deployment.Chain.Current())
+	var keys []statement.Key
+	for _, name := range r.names {
+		keys = append(keys, r.deployment.Chain.Current().Brokers[name].Identity)
+	}
+	sealed, err := totp.Seal(seed, keys...)
 	r.must(err)
 	r.waitFor("a step with ten seconds left", func() bool { return brokertest.Now()%30 < 20 })
 	step := totp.StepAt(brokertest.Now())

@@ -14,6 +14,7 @@ import (
 	"strconv"
 
 	"filippo.io/age"
+	"filippo.io/age/agessh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditlog/backup"
@@ -67,7 +68,11 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 	if err != nil {
 		return none, 0, err
 	}
-	id, err := readIdentity(filepath.Join(c.Dir, identityFile))
+	private, _, err := readIdentity(filepath.Join(c.Dir, identityFile))
+	if err != nil {
+		return none, 0, err
+	}
+	key, err := agessh.NewEd25519Identity(private)
 	if err != nil {
 		return none, 0, err
 	}
@@ -77,7 +82,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 		return none, 0, err
 	}
 	defer file.Close()
-	disk, err := openRestoreFile(file, id.unseal)
+	disk, err := openRestoreFile(file, key)
 	if err != nil {
 		return none, 0, err
 	}
@@ -94,7 +99,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 		return none, 0, err
 	}
 
-	again, err := openRestoreFile(file, id.unseal)
+	again, err := openRestoreFile(file, key)
 	if err != nil {
 		return none, 0, err
 	}

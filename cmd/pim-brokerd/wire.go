@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
@@ -85,7 +86,8 @@ func notifyReady() error {
 
 // secrets are this broker's private keys.
 type secrets struct {
-	identity    identity
+	identity    statement.Key
+	private     ed25519.PrivateKey // the private identity key, which decrypts TOTP seeds
 	certificate tls.Certificate
 	ca          ssh.Signer
 	log         ssh.Signer // signs the audit log's checkpoints
@@ -97,11 +99,11 @@ func readSecrets(c config) (secrets, error) {
 			"chmod 700 %s", c.Dir, c.Dir))
 	}
 
-	id, err := readIdentity(filepath.Join(c.Dir, identityFile))
+	private, identity, err := readIdentity(filepath.Join(c.Dir, identityFile))
 	if err != nil {
 		return secrets{}, err
 	}
-	certificate, err := api.SelfSigned(rand.Reader, id.private)
+	certificate, err := api.SelfSigned(rand.Reader, private)
 	if err != nil {
 		return secrets{}, err
 	}
@@ -110,7 +112,7 @@ func readSecrets(c config) (secrets, error) {
 		return secrets{}, err
 	}
 	log, err := signer.Open(c.Log)
-	return secrets{id, certificate, ca, log}, err
+	return secrets{identity, private, certificate, ca, log}, err
 }
 
 // member is one running broker.
@@ -174,9 +176,8 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	decisions := metrics.NewTimedCluster(node)
 	m.chunks = m.openChunkStore()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
-		Identity: m.secrets.identity.public, Seal: m.secrets.identity.unseal,
-		AuditLog: publisher.Read, OwnAuditLog: publisher.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
-		FormerSeals: m.formerSeals(), History: oversight.history.History,
+		Seeds: m.secrets.private, AuditLog: publisher.Read, OwnAuditLog: publisher.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
+		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
 		Deliveries: oversight.notifier.Deliveries, Chunks: m.chunks, Published: published,
 		Mailboxes: mailbox.Open(filepath.Join(m.config.Dir, "mailboxes"))})
 	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
@@ -248,7 +249,7 @@ func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*c
 	listed := chain.Current().Brokers[m.name]
 	ca, _ := statement.KeyOf(m.secrets.ca.PublicKey())
 	log, _ := statement.KeyOf(m.secrets.log.PublicKey())
-	if listed.Identity != m.secrets.identity.public || listed.Seal != m.secrets.identity.seal || listed.CA != ca || listed.Log != log {
+	if listed.Identity != m.secrets.identity || listed.CA != ca || listed.Log != log {
 		m.log.Error("this broker's keys do not match the ones in the policy", "broker", m.name, "hint",
 			"a steward must sign a policy with the lines that pim-brokerd init prints")
 	}

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"crypto/ed25519"
 	"crypto/tls"
 	"net/http"
 	"net/http/httptest"
@@ -64,7 +63,7 @@ func (h *testHost) newJoinCode(kind invite.Kind) invite.Line {
 // enrolWithNewJoinCode puts the host in the state that join leaves after saving the token, and returns the join code.
 func (h *testHost) enrolWithNewJoinCode() invite.Line {
 	line := h.newJoinCode(invite.Host)
-	key := ed25519.NewKeyFromSeed(line.NewTokenSeed())
+	key := line.NewTokenKey()
 	token := h.token("db1", func(t *statement.HostToken) { t.Key, _ = storage.PublicKey(key) })
 	token.Secret = key
 	h.must(h.enrol(token))
@@ -75,8 +74,7 @@ func (h *testHost) enrolWithNewJoinCode() invite.Line {
 func (h *testHost) addPoolJoinCode() invite.Line {
 	line := h.newJoinCode(invite.Pool)
 	h.revise(func(doc *policy.Document) {
-		key, _ := line.ProvisioningKey(&policy.Document{})
-		h.PoolKey = key.(ed25519.PrivateKey)
+		h.PoolKey = line.ProvisioningKey()
 		h.AddTo(doc)
 	})
 	line.Pin = h.Chain.Ref().Hash

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -37,8 +38,7 @@ var joinCommand = program.Command{
 		var asJSON bool
 		enforces := flags.Bool("enforce", false, "require grants at once, instead of observing first")
 		replaces := flags.Bool("replace", false, "replace this machine's enrolment, as on a clone")
-		var keyType statement.KeyType
-		flags.Var(&keyType, "key-type", keyTypeUsage)
+		keyTypeName := flags.String("key-type", "", keyTypeUsage)
 		yes := flags.Bool("yes", false, yesUsage)
 		formatFlags(flags, &asJSON)
 		return func(ctx context.Context, args []string) error {
@@ -47,7 +47,8 @@ var joinCommand = program.Command{
 			if err == nil {
 				err = line.Check(invite.Host, 0)
 			}
-			if err != nil {
+			var keyType statement.KeyType
+			if err := cmp.Or(err, keyType.Set(cmp.Or(*keyTypeName, "ed25519"))); err != nil {
 				return err
 			}
 

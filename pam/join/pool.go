@@ -66,8 +66,7 @@ func (in Invitation) PoolFiles() (chain, key []byte, err error) {
 		}
 		chain = append(append(chain, line...), '\n')
 	}
-	private, _ := in.Line.ProvisioningKey(in.Chain.Current())
-	block, err := ssh.MarshalPrivateKey(private, "pool "+string(in.Pool))
+	block, err := ssh.MarshalPrivateKey(in.Line.ProvisioningKey(), "pool "+string(in.Pool))
 	if err != nil {
 		return nil, nil, err
 	}

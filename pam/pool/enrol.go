@@ -3,6 +3,7 @@ package pool
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io"
@@ -220,8 +221,7 @@ func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain polic
 	}
 
 	held.Token = file.Token
-	held.Secret = file.Secret
-	held.Chain = chain
+	held.Secret = ed25519.NewKeyFromSeed(file.Secret)
 	if err := m.submit(ctx, held, chain); err != nil {
 		return err
 	}

@@ -2,6 +2,8 @@ package storage
 
 import (
 	"crypto"
+	"crypto/ed25519"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,7 +19,7 @@ import (
 type TokenFile struct {
 	Chain  []statement.Proof `json:"chain"`  // all policy revisions, starting with the first
 	Token  statement.Proof   `json:"token"`  // the operator's signed host token
-	Secret []byte            `json:"secret"` // the seed of the one-time key; Token contains the public key
+	Secret string            `json:"secret"` // the one-time ed25519 private key, as a base64 seed; Token contains the public key
 }
 
 // Enrolment is a verified token file together with the host's own identity.
@@ -28,7 +30,7 @@ type Enrolment struct {
 	Token       statement.Proof
 	TokenBody   statement.HostToken // the decoded content of Token
 	TokenSigner statement.Key
-	Secret      []byte
+	Secret      ed25519.PrivateKey
 	Chain       policy.Chain
 
 	history policy.Chain        // like Chain, but including the revisions that the agent has saved since
@@ -57,7 +59,13 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 	}
 	token := verified.Body()
 
-	if _, err := token.Key.SignerFromSeed(file.Secret); err != nil {
+	seed, err := base64.StdEncoding.Strict().DecodeString(file.Secret)
+	if err != nil || len(seed) != ed25519.SeedSize {
+		return fail(errors.New("its secret is not an ed25519 seed in base64"))
+	}
+	secret := ed25519.NewKeyFromSeed(seed)
+	key, err := PublicKey(secret)
+	if err != nil || key != token.Key {
 		return fail(errors.New("its secret does not match the token"))
 	}
 
@@ -71,7 +79,7 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 		Token:       file.Token,
 		TokenBody:   token,
 		TokenSigner: verified.Signer(),
-		Secret:      file.Secret,
+		Secret:      secret,
 		Chain:       chain,
 	}, nil
 }
@@ -86,7 +94,8 @@ type savedEnrolment struct {
 
 // putEnrolment saves an enrolment and its policy.
 func (s *AgentDir) putEnrolment(e Enrolment) error {
-	file := savedEnrolment{Token: e.Token, Secret: e.Secret}
+	secret := base64.StdEncoding.EncodeToString(e.Secret.Seed())
+	file := savedEnrolment{Token: e.Token, Secret: secret}
 	if e.Chain.IsLong() {
 		file.Policy = e.Chain.Ref()
 		if err := s.Put(policy.Save(e.Chain), enrolledHistory); err != nil {

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -23,8 +22,8 @@ const signedAs statement.Kind = "piece"
 
 // Size limits of a chunk, in bytes.
 const (
-	MaxEvents = 512 << 10          // total size of a chunk's events before encryption
-	maxSealed = MaxEvents + 32<<10 // after encryption; age adds 1557 bytes for each hybrid recipient
+	MaxEvents = 512 << 10         // total size of a chunk's events before encryption
+	maxSealed = MaxEvents + 8<<10 // after encryption; age adds about 100 bytes per recipient
 	maxHeader = 2 << 10
 	MaxChunk  = 768 << 10 // size of the whole chunk as JSON, including its signed header
 )
@@ -80,9 +79,14 @@ func Seal(h Header, events []byte, recipients []policy.Recipient, host ssh.Signe
 }
 
 func encrypt(events []byte, recipients []policy.Recipient) ([]byte, error) {
-	to, err := agekey.Parse(recipients...)
-	if err != nil {
-		return nil, err
+	var to []age.Recipient
+	for _, r := range recipients {
+		//lint:ignore SA1019 The released format of recordings uses X25519.
+		recipient, err := age.ParseX25519Recipient(string(r))
+		if err != nil {
+			return nil, err
+		}
+		to = append(to, recipient)
 	}
 
 	var sealed bytes.Buffer

@@ -22,7 +22,6 @@ import (
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/nodetest"
 )
@@ -42,8 +41,7 @@ func Start(d *brokertest.Deployment, now func() statement.Time) *Broker {
 	handler := server.New(server.Config{
 		Cluster:   node,
 		CA:        d.CA,
-		Identity:  d.Chain.Current().Brokers["b1"].Identity,
-		Seal:      signtest.Unsealer(d.BrokerKey),
+		Seeds:     d.BrokerKey,
 		AuditLog:  func(string) ([]byte, error) { return nil, fs.ErrNotExist },
 		Mailboxes: mailbox.Open(d.T.TempDir()),
 		Now:       now,

@@ -5,14 +5,16 @@ import (
 	"fmt"
 	"os"
 
-	"pim-ssh/broker/lib/agekey"
+	"filippo.io/age"
+
 	"pim-ssh/broker/policy"
 )
 
 // WriteAgeKey creates an age key, and returns its public half. It never replaces a file: recordings or backups may
 // depend on the key in it.
 func WriteAgeKey(path string) (policy.Recipient, error) {
-	identity, err := agekey.New()
+	//lint:ignore SA1019 The released format of recordings uses X25519.
+	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", err
 	}

@@ -185,9 +185,8 @@ func (k Kit) servers() []string {
 		widest = max(widest, len(host.Name))
 	}
 	var lines []string
-	types := k.hostKeyTypes()
 	for _, host := range k.Hosts {
-		lines = append(lines, host.lines(min(widest, 14), host.fingerprint(types))...)
+		lines = append(lines, host.lines(min(widest, 14), k.fingerprint(host))...)
 	}
 	return lines
 }

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"cmp"
 	"time"
 
 	"pim-ssh/broker"
@@ -43,7 +42,6 @@ func (l *Ledger) loadContact(inAgentDir statement.Time) (Contact, error) {
 func (s *Stream) takeHeartbeat(frame watch.Frame) error {
 	r := s.receiver
 	l := r.ledger
-	s.checkpoint = cmp.Or(frame.Checkpoint, s.checkpoint)
 	if frame.Index != nil {
 		s.completeList(*frame.Index)
 	}
@@ -55,7 +53,7 @@ func (s *Stream) takeHeartbeat(frame watch.Frame) error {
 	if r.skipped.mayLackEnd {
 		return nil // the skipped frame was already logged
 	}
-	if r.takeCheckpoint(s.checkpoint, s.auditLog) != nil {
+	if r.takeCheckpoint(frame.Checkpoint, s.auditLog) != nil {
 		return nil // takeCheckpoint has logged the error
 	}
 	awaitsStewardsDelay := r.announced != nil && r.announced.inForce && r.announced.byStewards

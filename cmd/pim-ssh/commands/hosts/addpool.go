@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
@@ -71,7 +72,10 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags) error {
 	if err != nil {
 		return err
 	}
-	_, key := line.ProvisioningKey(c.Policy())
+	key, err := client.PublicKey(line.ProvisioningKey())
+	if err != nil {
+		return err
+	}
 
 	if proposed, isProposed := proposedPool(ctx, c, line); isProposed && len(wanted.Networks) == 0 {
 		wanted.Names = cmp.Or(wanted.Names, proposed.Names)

@@ -12,7 +12,10 @@ import (
 
 func TestPoolJoinCodeIsRecognisedEvenInPrunedPolicyHistory(t *testing.T) {
 	var line invite.Line
-	_, key := line.ProvisioningKey(&policy.Document{})
+	key, err := statement.KeyOfPublic(line.ProvisioningKey().Public())
+	if err != nil {
+		t.Fatal(err)
+	}
 	topictest.Compare(brokertest.NewWithPools(t, nil).Deployment, func(c policy.Chain) any { return wasEverListed(c, line) },
 		topictest.Pool("app", func(p *policy.Pool) { p.Keys = []statement.Key{key} }))
 }
