@@ -21,10 +21,6 @@ import (
 // without it could.
 func TestCertificateWithWrongCATypeOrPrincipalIsRefused(t *testing.T) {
 	type cert = ssh.Certificate
-	p384, err := ssh.NewSignerFromKey(signtest.P384("x"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	made := func(edit func(*cert)) *cert { return signCertificate(t, ca, edit) }
 	altered := func(edit func(*cert)) *cert {
 		c := made(func(*cert) {})
@@ -74,7 +70,7 @@ func TestCertificateWithWrongCATypeOrPrincipalIsRefused(t *testing.T) {
 		}), "principals"},
 		"for another person's key": {made(func(c *cert) { c.Key = signtest.Ed25519("mallory").PublicKey() }),
 			"did not name"},
-		"for a weak key":             {made(func(c *cert) { c.Key = p384.PublicKey() }), "key of type"},
+		"for a weak key":             {made(func(c *cert) { c.Key = signtest.RSA(2048).PublicKey() }), "key of type"},
 		"with X11":                   {made(extension("permit-X11-forwarding", "")), "extensions"},
 		"with port forwarding":       {made(extension("permit-port-forwarding", "")), "extensions"},
 		"with user rc":               {made(extension("permit-user-rc", "")), "extensions"},

@@ -30,9 +30,10 @@ type PeerStatus struct {
 	NotDropped string `json:"not_dropped,omitzero"` // why the broker has not dropped the archived events
 
 	// The keys that the broker is running with.
-	Identity statement.Key `json:"identity,omitzero"`
-	CA       statement.Key `json:"ca,omitzero"`
-	Log      statement.Key `json:"log,omitzero"`
+	Identity statement.Key    `json:"identity,omitzero"`
+	CA       statement.Key    `json:"ca,omitzero"`
+	Log      statement.Key    `json:"log,omitzero"`
+	Seal     policy.Recipient `json:"seal,omitzero"`
 
 	Policies []statement.Proof `json:"policies,omitempty"` // the revisions after the requested one, in order
 }

@@ -32,6 +32,7 @@ type Setup struct {
 	Identity statement.Key        `json:"identity"`
 	CA       statement.Key        `json:"ca"`
 	Log      statement.Key        `json:"log"`
+	Seal     policy.Recipient     `json:"seal,omitzero"`
 
 	// Identifies the join code that the broker accepts; set until the broker has a policy.
 	Verifier   statement.Hash `json:"verifier,omitzero"`
@@ -89,7 +90,7 @@ func MeetBroker(ctx context.Context, line invite.Line) (*InvitedBroker, error) {
 
 // Entry returns the broker's entry for the policy.
 func (b *InvitedBroker) Entry() policy.Broker {
-	return policy.Broker{Address: b.line.Address, Identity: b.Identity, CA: b.CA, Log: b.Log}
+	return policy.Broker{Address: b.line.Address, Identity: b.Identity, CA: b.CA, Log: b.Log, Seal: b.Seal}
 }
 
 // IsWaiting reports whether the broker has no policy yet.

@@ -29,10 +29,10 @@ const (
 // message.
 const commonName = "pim-ssh"
 
-// SelfSigned wraps an ed25519 identity key in a self-signed TLS certificate. The other side only compares the public
+// SelfSigned wraps a broker's identity key in a self-signed TLS certificate. The other side only compares the public
 // key with the key that it knows from the policy or the host's enrolment. So the certificate never expires, and the
 // name in it does not matter.
-func SelfSigned(random io.Reader, identity ed25519.PrivateKey) (tls.Certificate, error) {
+func SelfSigned(random io.Reader, identity crypto.Signer) (tls.Certificate, error) {
 	return certificate(random, identity, identity)
 }
 
@@ -70,7 +70,7 @@ func PeerKey(state tls.ConnectionState) (statement.Key, bool) {
 		return "", false
 	}
 	key, _ := statement.KeyOfPublic(state.PeerCertificates[0].PublicKey) // after an error the key has no type, and is refused below
-	if key.Type() != statement.Ed25519.Algorithm() && key.Type() != statement.ECDSA.Algorithm() {
+	if key.CheckUse(statement.ForHost|statement.ForBroker) != nil {
 		return "", false
 	}
 	return key, true

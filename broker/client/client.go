@@ -109,15 +109,19 @@ func (c *Client) Update(ctx context.Context) error {
 	before := c.chain.Ref()
 	err := c.followBrokers(ctx)
 	if c.chain.Ref() != before { // reconnect, because the new revision may list different brokers
-		c.Close()
-		c.unsignedReads = nil
-		c.signedReads = nil
+		c.disconnect()
 	}
 	if err != nil {
 		return err
 	}
 	c.WarnOfExpiry()
 	return nil
+}
+
+func (c *Client) disconnect() {
+	c.Close()
+	c.unsignedReads = nil
+	c.signedReads = nil
 }
 
 // expiryNotice is how far in advance users are warned that the policy will expire.

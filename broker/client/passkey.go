@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/ed25519"
 	"fmt"
 
 	"golang.org/x/crypto/ssh"
@@ -21,7 +20,7 @@ import (
 type Draft struct {
 	Kind    statement.Kind
 	Payload []byte
-	Seed    []byte // the secret Ed25519 seed of the session key, which signs read-only API calls; set only by DraftSession
+	Seed    []byte // the secret seed of the session key, which signs read-only API calls; set only by DraftSession
 }
 
 // Challenge returns the challenge for navigator.credentials.get.
@@ -61,12 +60,12 @@ func (c *Client) DraftSession(life statement.Seconds) (Draft, error) {
 	if err != nil {
 		return Draft{}, err
 	}
-	private, key, err := NewKey(c.config.Random)
+	made, key, err := c.newSessionKey()
 	if err != nil {
 		return Draft{}, err
 	}
 	d, err := c.draft(statement.Session{Head: head, Key: key, Until: head.NotAfter})
-	d.Seed = private.Seed()
+	d.Seed = made.Seed
 	return d, err
 }
 
@@ -108,13 +107,9 @@ func (c *Client) StartSession(d Draft, tap Tap) error {
 		return err
 	}
 	session, isSession := opened.Body.(statement.Session)
-	if !isSession || len(d.Seed) != ed25519.SeedSize {
+	reads, err := session.Key.SignerFromSeed(d.Seed)
+	if !isSession || err != nil {
 		return fmt.Errorf("%w: the draft was not created by DraftSession", ErrArgument)
-	}
-
-	reads, err := ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(d.Seed))
-	if err != nil {
-		return err
 	}
 
 	c.passkey = &passkeySession{proof, opened.Signers[0].Key, reads, session.Until}

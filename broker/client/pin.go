@@ -82,6 +82,11 @@ func (c *Client) followBrokers(ctx context.Context) error {
 		if err == nil && c.chain.Ref() != held {
 			continue
 		}
+		if api.IsWrongBroker(err) && c.followUnknownBrokers(ctx, brokers) {
+			if brokers, err = c.brokers(); err == nil {
+				continue
+			}
+		}
 
 		if err := c.pinMoved(before); err != nil {
 			c.config.Warn("cannot save the new policy revision: %v", err)
@@ -99,6 +104,20 @@ func (c *Client) followBrokers(ctx context.Context) error {
 		}
 		return c.noteAnnounced(shown.Announced, false, shown.AnnouncedFrom)
 	}
+}
+
+// followUnknownBrokers adopts the stewards' newer revisions from whoever answers at the brokers' addresses, and reports
+// whether there were any. The brokers may have got new keys while this computer was away.
+func (c *Client) followUnknownBrokers(ctx context.Context, brokers *api.Client) bool {
+	before := c.chain.Ref()
+	brokers.UnverifiedPolicies(ctx, before.Revision, func(shown api.Policies) {
+		c.chain = c.chain.AdvanceUnverified(shown.Policies)
+	})
+	if c.chain.Ref() == before {
+		return false
+	}
+	c.disconnect()
+	return true
 }
 
 // NewerChain fetches the brokers' newer policy revisions, and returns a copy of the client's chain with them appended.

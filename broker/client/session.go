@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/ed25519"
 	"encoding/json/v2"
 	"errors"
 
@@ -29,7 +28,8 @@ type sessionKey struct {
 	Seed    []byte          `json:"seed"`
 	Session statement.Proof `json:"session"`
 
-	until statement.Time
+	until  statement.Time
+	signer ssh.Signer
 }
 
 // A session key that was authorised with an SSO token is saved in a separate file. That file's path is the result of
@@ -79,21 +79,21 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 		return nil, 0, err
 	}
 	reader.Session = &session.Session
-	reader.Signer, err = ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(session.Seed))
+	reader.Signer = session.signer
 	if head.SignIn.IsZero() {
 		// Stop using the session key a little before it expires, in case the broker's clock is ahead of ours.
 		reader.Until = session.until - api.ReadLife
 		if !key.SecurityKey() {
 			reader.After = c.readerWith(signer)
 		}
-		return reader, reader.Until, err
+		return reader, reader.Until, nil
 	}
 
-	if err == nil && c.SignsByListedKey() && !c.brokersAccept(ctx, reader) {
+	if c.SignsByListedKey() && !c.brokersAccept(ctx, reader) {
 		c.signIn.refused = true
 		return c.reader(ctx)
 	}
-	return reader, session.until, err
+	return reader, session.until, nil
 }
 
 func (c *Client) readerWith(signer ssh.Signer) *api.Reader {
@@ -148,13 +148,25 @@ func (c *Client) session(ctx context.Context, head statement.Head, own statement
 }
 
 func (c *Client) newSession(ctx context.Context, head statement.Head) (sessionKey, error) {
-	private, key, err := NewKey(c.config.Random)
+	made, key, err := c.newSessionKey()
 	if err != nil {
 		return sessionKey{}, err
 	}
-	until := c.sessionEnd(head)
-	proof, err := c.Sign(ctx, statement.Session{Head: head, Key: key, Until: until}, NoTouch)
-	return sessionKey{Seed: private.Seed(), Session: proof, until: until}, err
+	made.until = c.sessionEnd(head)
+	made.Session, err = c.Sign(ctx, statement.Session{Head: head, Key: key, Until: made.until}, NoTouch)
+	return made, err
+}
+
+// newSessionKey returns a key that nobody has authorised yet.
+func (c *Client) newSessionKey() (made sessionKey, key statement.Key, err error) {
+	if made.Seed, err = statement.NewSeed(c.config.Random); err != nil {
+		return made, "", err
+	}
+	private, key, err := c.Policy().KeyType().FromSeed(made.Seed)
+	if err == nil {
+		made.signer, err = ssh.NewSignerFromSigner(private)
+	}
+	return made, key, err
 }
 
 // sessionEnd returns the expiry time for a new session key, given the header of the message that authorises the key. If
@@ -184,11 +196,8 @@ func (c *Client) readSession(path string, head statement.Head, own statement.Key
 	}
 
 	session, fits := opened.Body.(statement.Session)
-	if !fits || len(kept.Seed) != ed25519.SeedSize {
-		return sessionKey{}, errStaleSession
-	}
-	key, err := PublicKey(ed25519.NewKeyFromSeed(kept.Seed))
-	if err != nil || key != session.Key || session.Person != head.Person || session.Deployment != head.Deployment ||
+	kept.signer, err = session.Key.SignerFromSeed(kept.Seed)
+	if !fits || err != nil || session.Person != head.Person || session.Deployment != head.Deployment ||
 		session.SignIn != head.SignIn {
 		return sessionKey{}, errStaleSession
 	}

@@ -463,7 +463,7 @@ func (c *Client) NewGrantKey() (crypto.Signer, statement.Key, error) {
 }
 
 // NewKey generates an Ed25519 key in memory. For the key in a grant's SSH certificate, use NewGrantKey instead, because
-// hosts in FIPS mode refuse Ed25519.
+// hosts may refuse Ed25519.
 func NewKey(random io.Reader) (ed25519.PrivateKey, statement.Key, error) {
 	_, private, err := ed25519.GenerateKey(random)
 	if err != nil {

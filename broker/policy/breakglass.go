@@ -151,8 +151,7 @@ func (c *checker) checkCustodian(path []string, name CustodianName, key statemen
 		c.report(path, "%v", err)
 	}
 	c.checkDottedName(path, statement.Person(name))
-	if _, err := statement.ParseKey(string(key)); err != nil {
-		c.report(path, "%v", err)
+	if !c.checkKey(path, key, statement.ForOpenSSH, "pim-ssh breakglass keygen NAME --key-type ed25519") {
 		return
 	}
 

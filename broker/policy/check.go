@@ -182,11 +182,7 @@ func (c *checker) checkKeys(path []string, keys []statement.Key, person string, 
 	}
 	c.checkSet(path, keys)
 	for _, key := range keys {
-		if !c.isDecoded || key.IsPasskey() {
-			if _, err := statement.ParseKey(string(key)); err != nil {
-				c.report(below(path, string(key)), "%v", err)
-			}
-		}
+		c.checkKey(below(path, string(key)), key, statement.ForUser, olderKeyHint)
 		if other, taken := owners[key]; taken && other != person {
 			c.report(below(path, string(key)), "is already a key of %s: two users cannot share a key", other)
 		}

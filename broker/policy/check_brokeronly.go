@@ -77,9 +77,7 @@ func (c *checker) checkHook(path []string, role Role) {
 		c.report(below(path, "url"), "must be an http or https URL")
 	}
 
-	if _, err := statement.ParseKey(string(hook.Key)); err != nil {
-		c.report(below(path, "key"), "%v", err)
-	}
+	c.checkKey(below(path, "key"), hook.Key, statement.ForUser, olderKeyHint)
 	if owner, held := c.doc.KeyOwner(hook.Key); held {
 		c.report(below(path, "key"), "is a key of %s: a user and a hook cannot share a key", owner)
 	}

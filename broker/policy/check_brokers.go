@@ -1,10 +1,9 @@
 package policy
 
 import (
+	"fmt"
 	"maps"
 	"slices"
-
-	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
 )
@@ -30,29 +29,25 @@ func (c *checker) checkBrokers() {
 		}
 		addresses[broker.Address] = name
 
-		c.checkBrokerKey(below(path, "identity"), broker.Identity)
-		c.checkBrokerKey(below(path, "ca"), broker.CA)
-		c.checkBrokerKey(below(path, "log"), broker.Log)
+		c.checkBrokerKey(below(path, "identity"), broker.Identity, statement.ForBroker)
+		c.checkBrokerKey(below(path, "ca"), broker.CA, statement.ForOpenSSH)
+		c.checkBrokerKey(below(path, "log"), broker.Log, statement.ForBroker)
+		if broker.Identity.IsNewType() != (broker.Seal != "") || (broker.Seal != "" && !broker.Seal.IsHybrid()) {
+			c.report(below(path, "seal"), "an ML-DSA identity requires a seal, age1pq1…, and no other has one: copy "+
+				"the whole line that pim-brokerd init prints")
+		}
 	}
 }
 
 // checkBrokerKey checks that a broker's key has only one purpose, and is not shared with another broker or a user. The
 // path has the form brokers.NAME.PURPOSE.
-func (c *checker) checkBrokerKey(path []string, key statement.Key) {
-	if _, err := statement.ParseKey(string(key)); err != nil {
-		c.report(path, "%v", err)
+func (c *checker) checkBrokerKey(path []string, key statement.Key, use statement.Use) {
+	if !c.checkKey(path, key, use, fmt.Sprint("pim-brokerd setup or init, with --policy-version ", c.doc.V)) {
 		return
 	}
 
 	broker := path[1]
 	purpose := path[2]
-	if purpose == "identity" && key.Type() != ssh.KeyAlgoED25519 {
-		c.report(path, "must be an ssh-ed25519 key, because it is the broker's TLS key")
-	}
-	if purpose == "log" && key.Type() != ssh.KeyAlgoED25519 {
-		c.report(path, "must be an ssh-ed25519 key, because it signs audit log checkpoints")
-	}
-
 	if key.SecurityKey() {
 		c.report(path, "is a security key, but a broker cannot use a key that requires a touch")
 	}

@@ -109,7 +109,10 @@ type Stewards struct {
 // Broker is one member of the cluster.
 type Broker struct {
 	Address  string        `json:"address"`  // host:port that users, hosts and brokers dial
-	Identity statement.Key `json:"identity"` // the broker's ssh-ed25519 key for TLS and signed messages
+	Identity statement.Key `json:"identity"` // the broker's key for TLS
 	CA       statement.Key `json:"ca"`       // signs SSH certificates; must not be a security key
-	Log      statement.Key `json:"log"`      // ssh-ed25519: signs checkpoints of the audit log and nothing else
+	Log      statement.Key `json:"log"`      // signs checkpoints of the audit log and nothing else
+	// Seal is the key that TOTP secrets and restore files are encrypted to. It is empty if the identity is an Ed25519
+	// key, which serves for that too. It needs format version 9.
+	Seal Recipient `json:"seal,omitzero"`
 }

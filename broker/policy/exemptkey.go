@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
@@ -70,10 +69,10 @@ func parseJobKey(line string) (statement.Key, error) {
 	key := statement.Key(strings.Join(words[:min(2, len(words))], " "))
 	public := key.Public()
 	isCanonical := public != nil && string(ssh.MarshalAuthorizedKey(public)) == string(key)+"\n"
-	if isCanonical && slices.Contains([]string{ssh.KeyAlgoRSA, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521}, key.Type()) {
+	if isCanonical && key.Type() == ssh.KeyAlgoRSA {
 		return key, nil
 	}
-	return statement.ParseKey(string(key))
+	return statement.ForUser.Parse(string(key))
 }
 
 // AuthorizedKey returns the key's authorized_keys line, without a newline. The "restrict" option forbids a terminal and

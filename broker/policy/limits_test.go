@@ -67,7 +67,9 @@ func TestPolicyCheckEnforcesLimitsOnUsersStewardsAndBrokers(t *testing.T) {
 	}
 	threshold := func(n int) func(*Document) { return func(d *Document) { d.Stewards.Threshold = n } }
 	b2 := func(name statement.BrokerName, address string, ca statement.Key) func(*Document) {
-		return func(d *Document) { d.Brokers[name] = Broker{address, key("b2"), ca, key("b2-log")} }
+		return func(d *Document) {
+			d.Brokers[name] = Broker{Address: address, Identity: key("b2"), CA: ca, Log: key("b2-log")}
+		}
 	}
 	hash := strings.Repeat("ab", 32)
 	stops := func(stopped string, revision uint64, delay statement.Seconds) func(*Document) {

@@ -45,6 +45,11 @@ func open(p statement.Proof) (*Document, []statement.Signer, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	for _, signer := range signers {
+		if !doc.AcceptsTypeOf(signer.Key) {
+			return nil, nil, fmt.Errorf("policy: version %d cannot be signed with a key of type %s", doc.V, signer.Key.Type())
+		}
+	}
 	return doc, signers, nil
 }
 

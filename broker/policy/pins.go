@@ -71,9 +71,7 @@ func (c *checker) checkPins() {
 	}
 	for _, key := range lists.SortedKeys(c.doc.Pins) {
 		path := at("pins", string(key))
-		if _, err := statement.ParseKey(string(key)); err != nil {
-			c.report(path, "%v", err)
-		}
+		c.checkKey(path, key, statement.ForUser, olderKeyHint)
 		if c.doc.AcceptsOperator(statement.Signer{Key: key, Presence: key.SecurityKey()}) {
 			c.report(path, "is still an operator's key")
 		}

@@ -154,10 +154,8 @@ func (c *checker) checkPoolSigners(path []string, pool Pool) {
 		keyPath := below(path, "keys", string(key))
 		owner, isUserKey := c.doc.KeyOwner(key)
 		_, isCustodianKey := c.doc.Breakglass.Custodian(key)
-		_, err := statement.ParseKey(string(key))
 		switch {
-		case err != nil:
-			c.report(keyPath, "%v", err)
+		case !c.checkKey(keyPath, key, statement.ForUser, olderKeyHint):
 		case isUserKey:
 			c.report(keyPath, "is a key of %s: create a separate key for the pool", owner)
 		case isCustodianKey || c.keyPurposes[key] != "":

@@ -1,8 +1,8 @@
 package policy
 
 import (
-	"regexp"
-	"sync"
+	"slices"
+	"strings"
 
 	"pim-ssh/broker/statement"
 )
@@ -24,8 +24,18 @@ type Recordings struct {
 	Keep       statement.Seconds `json:"keep"`
 }
 
-// Recipient is an X25519 public key of age: age1…
+// Recipient is a public key of age: age1pq1… for a hybrid key, which is post-quantum, or age1… for an X25519 key.
 type Recipient string
+
+// IsHybrid reports whether the recipient has the form of a hybrid key. It does not verify the checksum.
+func (r Recipient) IsHybrid() bool { return len(r) == 1959 && isBech32(r, "age1pq1") }
+
+func (r Recipient) isX25519() bool { return len(r) == 62 && isBech32(r, "age1") }
+
+func isBech32(r Recipient, prefix string) bool {
+	data, found := strings.CutPrefix(string(r), prefix)
+	return found && strings.Trim(data, "023456789acdefghjklmnpqrstuvwxyz") == ""
+}
 
 // Limits of Recordings.
 const (
@@ -33,10 +43,6 @@ const (
 	MinKeep       = statement.Day
 	MaxKeep       = 3660 * statement.Day
 )
-
-var recipientForm = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^age1[02-9ac-hj-np-z]{58}$`)
-})
 
 func (c *checker) checkRecord(path []string, role Role) {
 	switch {
@@ -63,9 +69,16 @@ func (c *checker) checkRecordings() {
 		c.report(below(path, "recipients"), "must list 1 to %d keys", MaxRecipients)
 	}
 	for _, recipient := range r.Recipients {
-		if !recipientForm().MatchString(string(recipient)) {
+		if !recipient.IsHybrid() && !recipient.isX25519() {
 			// The message does not quote the value, which may be a secret key.
 			c.report(below(path, "recipients"), "must be age public keys, which begin with age1")
+		}
+	}
+	if slices.ContainsFunc(r.Recipients, Recipient.IsHybrid) {
+		c.checkNewKey(below(path, "recipients"), "a post-quantum age key", "age-keygen -pq=false")
+		if slices.ContainsFunc(r.Recipients, Recipient.isX25519) {
+			c.report(below(path, "recipients"), "cannot mix post-quantum keys (age1pq1…) with older ones: replace all "+
+				"of them at once, and keep the old secret keys for earlier recordings")
 		}
 	}
 	if r.Keep < MinKeep || r.Keep > MaxKeep {

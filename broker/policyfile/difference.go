@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
@@ -263,6 +264,10 @@ func (c *changes) broker(name statement.BrokerName) {
 	}
 	if before.Log != after.Log {
 		c.add("broker %s signs the audit log with %s%s", name, describeKey(after.Log), was(describeKey(before.Log)))
+	}
+	if before.Seal != after.Seal && after.Seal != "" {
+		c.add("broker %s decrypts TOTP secrets and restore files with %s%s", name, agekey.Short(after.Seal),
+			was(agekey.Short(before.Seal)))
 	}
 }
 

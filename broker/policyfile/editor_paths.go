@@ -53,8 +53,13 @@ func (e *Editor) Remove(path ...string) {
 
 // AddBroker adds a broker to the file.
 func (e *Editor) AddBroker(name statement.BrokerName, b policy.Broker) {
-	e.Set(fmt.Sprintf("{address: %s, identity: %s, ca: %s, log: %s}", Word(b.Address), Word(b.Identity), Word(b.CA),
-		Word(b.Log)), "brokers", string(name))
+	e.Set(BrokerEntry(b, Word), "brokers", string(name))
+}
+
+// BrokerEntry returns a broker's entry in policy.yaml as one line. The quote function makes each value valid YAML.
+func BrokerEntry(b policy.Broker, quote func(string) string) string {
+	return fmt.Sprintf("{address: %s, identity: %s, ca: %s, log: %s%s}", quote(b.Address), quote(string(b.Identity)),
+		quote(string(b.CA)), quote(string(b.Log)), when(b.Seal != "", ", seal: "+quote(string(b.Seal))))
 }
 
 // pairAt returns the key at a path with its value, or nil.

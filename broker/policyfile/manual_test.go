@@ -2,6 +2,7 @@ package policyfile
 
 import (
 	"crypto/ed25519"
+	"crypto/rand"
 	"encoding/base64"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -171,6 +173,7 @@ func yamlExamples(t *testing.T, text string) []string {
 	everyField := string(content(t, "testdata/good/every_field.yaml"))
 	find := func(pattern string) string { return regexp.MustCompile(pattern).FindString(everyField) }
 	text = strings.NewReplacer(
+		"age1pq1...", newHybridKey(t), "ssh-mldsa-44 AAAA...", newKeyOf(statement.MLDSA44), "ecdsa-sha2-nistp384 AAAA...", newKeyOf(statement.P384),
 		"age1...", find(`age1\w+`),
 		"sk-ecdsa-sha2-nistp256@openssh.com AAAA...", find(`sk-ecdsa-sha2-nistp256@openssh.com \S+`),
 		"MIIB...", strings.Join(strings.Fields(find(`MIIB[^-]+`)), "\n  "),
@@ -251,4 +254,17 @@ func withoutDefaults(text string) string {
 		}
 	}
 	return strings.Join(kept, "")
+}
+
+func newKeyOf(keyType statement.KeyType) string {
+	_, key, _ := keyType.NewKey(rand.Reader)
+	return string(key)
+}
+
+func newHybridKey(t *testing.T) string {
+	key, err := agekey.New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return agekey.PublicKey(key)
 }

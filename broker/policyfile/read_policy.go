@@ -82,7 +82,7 @@ func (r *reader) lifetime(n *node) statement.Seconds {
 
 func (r *reader) people(n *node) map[statement.Person]policy.PersonEntry {
 	people := map[statement.Person]policy.PersonEntry{}
-	public := keyFrom("the line of ~/.ssh/id_ed25519.pub")
+	public := keyFrom("the line of a .pub file in ~/.ssh")
 	r.eachKey(n, "people", func(e yamlfile.Pair) {
 		person, err := statement.ParsePerson(e.Key)
 		if err != nil {
@@ -126,6 +126,9 @@ func keyFrom(source string) func(string) (statement.Key, error) {
 // parseKey reads a key as in a .pub file, and drops the comment at its end.
 func parseKey(written string) (statement.Key, error) {
 	_, _, options, _, err := ssh.ParseAuthorizedKey([]byte(written))
+	if name, _, isKey := strings.Cut(written, " AAAA"); err != nil && isKey && statement.CheckKeyType(name) != nil {
+		return "", statement.CheckKeyType(name)
+	}
 	if err != nil {
 		return "", fmt.Errorf("%.40q is not a public key: copy the whole line of a .pub file, such as ssh-ed25519 AAAA…",
 			written)
@@ -186,6 +189,7 @@ func (r *reader) broker(e yamlfile.Pair) policy.Broker {
 		r.parsedField("identity", true, &one.Identity, printed),
 		r.parsedField("ca", true, &one.CA, printed),
 		r.parsedField("log", true, &one.Log, printed),
+		r.parsedField("seal", false, &one.Seal, parseRecipient),
 	)
 	return one
 }

@@ -2,10 +2,10 @@ package policyfile
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
-	"filippo.io/age"
-
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/lib/yamlfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -73,13 +73,11 @@ func parseRecipient(s string) (policy.Recipient, error) {
 		return "", errors.New("this recipient is a secret key: create a new key with pim-ssh audit keygen, and list " +
 			"its public key")
 	}
-	//lint:ignore SA1019 The released format of recordings uses X25519.
-	recipient, err := age.ParseX25519Recipient(s)
+	found, err := agekey.Parse(s)
 	if err != nil {
-		return "", errors.New("a recipient must be a complete age X25519 public key (age1…), as printed by pim-ssh " +
-			"audit keygen")
+		return "", err
 	}
-	return policy.Recipient(recipient.String()), nil
+	return policy.Recipient(fmt.Sprint(found[0])), nil
 }
 
 func (y *yamlText) recordings(doc *policy.Document) {
@@ -107,9 +105,9 @@ func (c *changes) recordings() {
 
 	removed, added := removedAndAdded(before.Recipients, after.Recipients)
 	for _, recipient := range added {
-		c.add("anyone who has the key %s can read all new recordings, including any secrets in them", recipient)
+		c.add("anyone who has the key %s can read all new recordings, including any secrets in them", agekey.Short(recipient))
 	}
 	for _, recipient := range removed {
-		c.add("the key %s cannot decrypt new recordings; it can still decrypt earlier ones", recipient)
+		c.add("the key %s cannot decrypt new recordings; it can still decrypt earlier ones", agekey.Short(recipient))
 	}
 }

@@ -23,7 +23,7 @@ func TestInvalidRecordingRecipientIsRefusedWithoutEchoingIt(t *testing.T) {
 	listed := string(withEveryField(t).Recordings.Recipients[0])
 	for written, want := range map[string]string{
 		identity.String():            "is a secret key",
-		listed[:len(listed)-1] + "q": "a complete age X25519 public key", // a typing mistake
+		listed[:len(listed)-1] + "q": "a complete age public key", // a typing mistake
 	} {
 		_, err := Read("policy.yaml", []byte(strings.Replace(string(good), listed, written, 1)))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), written) {

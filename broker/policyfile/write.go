@@ -43,9 +43,7 @@ func Write(doc *policy.Document) string {
 
 	y.line(0, "brokers:")
 	for _, name := range lists.SortedKeys(doc.Brokers) {
-		b := doc.Brokers[name]
-		y.line(1, "%s: {address: %s, identity: %s, ca: %s, log: %s}", scalar(signed, name), scalar(signed, b.Address),
-			scalar(signed, b.Identity), scalar(signed, b.CA), scalar(signed, b.Log))
+		y.line(1, "%s: %s", scalar(signed, name), BrokerEntry(doc.Brokers[name], func(s string) string { return scalar(signed, s) }))
 	}
 
 	y.breakglass(doc)

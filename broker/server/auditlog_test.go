@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/packaging/test/wait"
@@ -96,6 +97,33 @@ func TestOnlyHeartbeatsToHostsIncludeCheckpoint(t *testing.T) {
 	}
 	if frame := beat(s.clientOf("frank").Watch(t.Context(), nil)); frame.Checkpoint != "" {
 		t.Errorf("a person gets %q", frame.Checkpoint)
+	}
+}
+
+func TestHeartbeatsRepeatACheckpointOnlyBelowPolicyVersion9(t *testing.T) {
+	for version, isRepeated := range map[int]bool{8: true, 9: false} {
+		s := newTestBroker(t, nil, nil)
+		doc := s.deployment.NextPolicy(func(*policy.Document) {})
+		doc.V = version
+		revision := s.deployment.SignPolicy(doc, "dave")
+		s.mustSubmit(revision)
+		s.deployment.AdoptPolicy(revision)
+		host := s.hostClient("db1")
+		s.must(s.publisher.Once())
+		stream, err := watchAsHost(t.Context(), host, nil)
+		s.must(err)
+		var sent []bool
+		for len(sent) < 2 {
+			frame, err := stream.Next()
+			s.must(err)
+			if frame.Beat != 0 {
+				sent = append(sent, frame.Checkpoint != "")
+			}
+		}
+		stream.Close()
+		if !sent[0] || sent[1] != isRepeated {
+			t.Errorf("version %d: which heartbeats have a checkpoint: %v", version, sent)
+		}
 	}
 }
 

@@ -142,7 +142,7 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	var of *broker.CodeCheck
 	if q.code != "" {
 		var err error
-		if of, err = checkCode(q.sealed, s.identity, q.person, q.code, s.now()); err != nil {
+		if of, err = checkCode(q.sealed, s.seal, q.person, q.code, s.now()); err != nil {
 			return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "to see what to do, run: pim-ssh account totp status",
 				"the leader cannot check %s's TOTP codes: %w", q.person, err)
 		}
@@ -160,7 +160,7 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 		return j, nil
 	}
 
-	first, err := checkCode(q.enrolment.Sealed, s.identity, q.person, q.enrolment.First, s.now())
+	first, err := checkCode(q.enrolment.Sealed, s.seal, q.person, q.enrolment.First, s.now())
 	if err != nil {
 		return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "run pim-ssh account totp enrol again, so that it uses "+
 			"the latest policy",

@@ -246,6 +246,9 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 	if status.Log != listed.Log {
 		found = append(found, "its log key is not in the policy, so its audit log checkpoints fail verification")
 	}
+	if status.Seal != listed.Seal && status.Identity == listed.Identity {
+		found = append(found, "its seal is not in the policy, so it cannot check TOTP codes")
+	}
 
 	if len(found) == 0 {
 		return ""

@@ -24,6 +24,7 @@ import (
 	"pim-ssh/broker/server/publish"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/nodetest"
 )
@@ -64,7 +65,8 @@ func newTestBroker(t testing.TB, edit func(*policy.Document), adjust func(*Serve
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	store, err := recordingstore.Open(recordingstore.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.publisher.Log})
 	s.must(err)
-	s.server = New(Config{Chunks: store, Cluster: s.node, CA: s.deployment.CA, Seeds: s.deployment.BrokerKey, AuditLog: s.publisher.Read,
+	s.server = New(Config{Chunks: store, Cluster: s.node, CA: s.deployment.CA, Seal: signtest.Unsealer(s.deployment.BrokerKey),
+		Identity: s.deployment.Chain.Current().Brokers["b1"].Identity, AuditLog: s.publisher.Read,
 		Mailboxes: mailbox.Open(t.TempDir()), Member: soleMember{s.node}, Now: brokertest.Now, Random: rand.Reader,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if adjust != nil {

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/watch"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
@@ -21,6 +22,9 @@ type hostReader struct {
 	rules    int            // the cluster's rules version at the last checkAccess
 	newest   statement.Hash // see api.HeaderPolicy
 	blocks   statement.Hash // see api.HeaderBlocks
+
+	checkpoint      string // the last one that was sent
+	keepsCheckpoint bool   // the host needs no checkpoint that it has already
 
 	// hardLimitUntil is zero unless the host has reached its daily limit for reports. It is then the time at which the
 	// limit resets. Each call of checkAccess updates it.
@@ -58,6 +62,7 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 
 	h.host = enrolled.Name
 	h.rules = state.Rules()
+	h.keepsCheckpoint = state.Chain().Current().V >= policy.NewKeysVersion
 	h.hardLimitUntil = state.HardLimitUntil(h.host, h.now())
 	return nil
 }

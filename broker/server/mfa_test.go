@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // limitedBroker is a test broker with extra conditions on the role web-deploy. A test can move the clock that it uses
@@ -58,7 +59,7 @@ func (j *limitedBroker) enrolCodes(person statement.Person) totp.Seed {
 func (j *limitedBroker) codesEnrolment(person statement.Person, seed totp.Seed, at statement.Time,
 	edit func(*statement.Factor)) statement.Proof {
 	j.t.Helper()
-	sealed, err := totp.Seal(seed, j.deployment.Chain.Current().Brokers["b1"].Identity)
+	sealed, err := totp.Seal(seed, j.deployment.Chain.Current())
 	j.must(err)
 	first, err := seed.Code(totp.StepAt(at))
 	j.must(err)
@@ -249,7 +250,7 @@ func TestUndecryptableTOTPSecretDoesNotCountAsWrongCode(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	seed := j.enrolCodes("alice")
 	other, _ := brokertest.PrivateKey(t)
-	later := New(Config{Cluster: j.node, CA: j.deployment.CA, Seeds: other, Member: soleMember{j.node},
+	later := New(Config{Cluster: j.node, CA: j.deployment.CA, Seal: signtest.Unsealer(other), Member: soleMember{j.node},
 		Now: j.server.now, Random: rand.Reader, Log: slog.New(slog.DiscardHandler)})
 	says := func(p statement.Proof, words string) {
 		t.Helper()
@@ -325,7 +326,7 @@ func TestRoleHoursAreCheckedAgainstGrantStartTime(t *testing.T) {
 // backup can copy it.
 func (j *limitedBroker) seal(seed totp.Seed) []byte {
 	j.t.Helper()
-	sealed, err := totp.Seal(seed, j.deployment.Chain.Current().Brokers["b1"].Identity)
+	sealed, err := totp.Seal(seed, j.deployment.Chain.Current())
 	j.must(err)
 	return sealed
 }

@@ -7,15 +7,13 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
 )
 
 // checkPolicyReader refuses a caller that is not a user and does not prove that it knows a revision's hash.
 func (s *Server) checkPolicyReader(r *http.Request, chain policy.Chain) error {
-	own, _ := statement.KeyOfPublic(s.identity.Public()) // cannot fail for an Ed25519 key
 	shown := r.Header.Get(api.HeaderKnows)
 	for revision := range chain.Ref().Revision {
-		wanted := api.ProveKnown(chain.Until(revision+1).Ref().Hash, own)
+		wanted := api.ProveKnown(chain.Until(revision+1).Ref().Hash, s.identity)
 		if hmac.Equal([]byte(shown), []byte(wanted.String())) {
 			return nil
 		}

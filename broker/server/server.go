@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"io"
 	"log/slog"
 	"net"
@@ -13,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"filippo.io/age"
 	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/crypto/ssh"
 
@@ -91,15 +91,16 @@ const (
 
 // Config is what a server needs.
 type Config struct {
-	Cluster Cluster
-	Peer    Peer       // nil for a single broker
-	Peers   *api.Peers // the client for other brokers; nil if Peer is nil
-	Member  Member
-	CA      ssh.Signer
-	Seeds   ed25519.PrivateKey // the broker's identity key, which decrypts TOTP secrets; if nil, no codes can be checked
-	// FormerSeeds are old identity keys, either of this broker or of a broker that was lost. They are used only to
-	// decrypt TOTP secrets, so that those can be re-encrypted to the current keys.
-	FormerSeeds []ed25519.PrivateKey
+	Cluster  Cluster
+	Peer     Peer       // nil for a single broker
+	Peers    *api.Peers // the client for other brokers; nil if Peer is nil
+	Member   Member
+	CA       ssh.Signer
+	Identity statement.Key // the broker's key in TLS
+	Seal     age.Identity  // decrypts TOTP secrets; if nil, no codes can be checked
+	// FormerSeals are old keys, either of this broker or of a broker that was lost. They are used only to decrypt TOTP
+	// secrets, so that those can be re-encrypted to the current keys.
+	FormerSeals []age.Identity
 	AuditLog    logtree.Source  // reads the files of this broker's published audit log, including the newest checkpoint
 	OwnAuditLog logtree.Source  // like AuditLog, but never contacts another broker; defaults to AuditLog
 	Published   <-chan struct{} // closed once AuditLog has a checkpoint; if nil, hosts do not wait for one
@@ -120,8 +121,9 @@ type Server struct {
 	peers       *api.Peers
 	member      Member
 	ca          ssh.Signer
-	identity    ed25519.PrivateKey // decrypts TOTP secrets
-	formerKeys  []ed25519.PrivateKey
+	identity    statement.Key
+	seal        age.Identity // decrypts TOTP secrets
+	formerSeals []age.Identity
 	hooks       *hook.Caller
 	auditLog    logtree.Source
 	ownAuditLog logtree.Source
@@ -185,7 +187,7 @@ type Server struct {
 func New(config Config) *Server {
 	s := &Server{
 		cluster: config.Cluster, peer: config.Peer, peers: config.Peers, member: config.Member, ca: config.CA,
-		identity: config.Seeds, hooks: hook.NewCaller(config.Random), auditLog: config.AuditLog, now: config.Now,
+		identity: config.Identity, hooks: hook.NewCaller(config.Random), auditLog: config.AuditLog, now: config.Now,
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), submissionSlots: newAddressSlots(maxSubmissions),
 		large: newAddressSlots(maxLarge), reporting: newAddressSlots(maxReporting), hostsPerPage: hostsPerPage,
 		slotWait: headerTimeout, frameTimeout: frameTimeout,
@@ -196,7 +198,7 @@ func New(config Config) *Server {
 		errorLines: ratelimit.Limiter{Burst: errorBurst, Refill: errorRefill},
 		providers:  providers{wake: make(chan struct{}, 1)},
 		keyPipes:   keyPipes{slots: newAddressSlots(maxKeyPipes)},
-		formerKeys: config.FormerSeeds, mailboxes: config.Mailboxes,
+		seal:       config.Seal, formerSeals: config.FormerSeals, mailboxes: config.Mailboxes,
 		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
 	s.events, _ = lru.New[uint64, event.Event](cachedEvents) // fails only if the size is not positive

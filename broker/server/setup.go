@@ -11,6 +11,6 @@ import (
 // cluster yet.
 func (s *Server) setup(http.ResponseWriter, *http.Request) (any, error) {
 	own := s.ownStatus()
-	return api.Setup{Name: own.Name, Identity: own.Identity, CA: own.CA, Log: own.Log,
+	return api.Setup{Name: own.Name, Identity: own.Identity, CA: own.CA, Log: own.Log, Seal: own.Seal,
 		Deployment: api.ShownDeployment(s.member.Chain()), Disk: own.Disk}, nil
 }

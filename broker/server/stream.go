@@ -357,7 +357,11 @@ func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stat
 func (st *stream) sendHeartbeat() error {
 	frame := watch.Frame{Beat: st.sentView.at}
 	if host, isHost := st.reader.(*hostReader); isHost {
-		frame.Checkpoint = st.server.newestCheckpoint()
+		// A checkpoint may have 3.4 KB. Hosts that can read policy version 9 keep the stream's last one.
+		if newest := st.server.newestCheckpoint(); newest != host.checkpoint || !host.keepsCheckpoint {
+			frame.Checkpoint = newest
+			host.checkpoint = newest
+		}
 		frame.Rules = host.rules
 		frame.CeilingUntil = host.hardLimitUntil
 	}

@@ -1,8 +1,9 @@
 package server
 
 import (
-	"crypto/ed25519"
 	"errors"
+
+	"filippo.io/age"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/rules/totp"
@@ -13,9 +14,9 @@ import (
 // enrol a copy of a victim's encrypted secret as their own, and use it to test guesses of the victim's codes.
 var errOthersSeed = errors.New("the TOTP secret belongs to a different user")
 
-// checkCode decrypts a user's TOTP secret with this broker's identity key, and checks a TOTP or recovery code against
+// checkCode decrypts a user's TOTP secret with this broker's key, and checks a TOTP or recovery code against
 // it. A secret that cannot be decrypted is an error, not a wrong code.
-func checkCode(sealed []byte, identity ed25519.PrivateKey, person statement.Person, code string,
+func checkCode(sealed []byte, identity age.Identity, person statement.Person, code string,
 	at statement.Time) (*broker.CodeCheck, error) {
 	seed, err := totp.Unseal(sealed, identity)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -14,13 +15,15 @@ import (
 
 // TestTOTPCheckAcceptsOnlyValidCodesForUsersOwnSecret judges codes as one of two brokers, and as one that came later.
 func TestTOTPCheckAcceptsOnlyValidCodesForUsersOwnSecret(t *testing.T) {
-	private, signer := brokertest.PrivateKey(t)
-	later, _ := brokertest.PrivateKey(t)
+	key, signer := brokertest.PrivateKey(t)
+	laterKey, _ := brokertest.PrivateKey(t)
+	private, later := signtest.Unsealer(key), signtest.Unsealer(laterKey)
 	seed, err := totp.Generate(rand.Reader, "alice")
 	if err != nil {
 		t.Fatal(err)
 	}
-	sealed, err := totp.Seal(seed, signtest.Public(brokertest.Key(t)), signtest.Public(signer))
+	sealed, err := totp.Seal(seed, &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{
+		"b1": {Identity: signtest.Public(brokertest.Key(t))}, "b2": {Identity: signtest.Public(signer)}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,12 +2,13 @@ package server
 
 import (
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"maps"
 	"net/http"
 	"slices"
 	"time"
+
+	"filippo.io/age"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/backoff"
@@ -37,7 +38,7 @@ type recipients map[statement.BrokerName]totp.Recipient
 func recipientsOf(doc *policy.Document) recipients {
 	all := recipients{}
 	for name, listed := range doc.Brokers {
-		all[name] = totp.RecipientOf(listed.Identity)
+		all[name] = totp.RecipientOf(listed)
 	}
 	return all
 }
@@ -115,11 +116,7 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 
 // reseal decrypts a TOTP secret with this broker's current or former keys, and encrypts it to all brokers in a policy.
 func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte) (broker.ResealedSeed, error) {
-	var to []statement.Key
-	for _, name := range lists.SortedKeys(doc.Brokers) {
-		to = append(to, doc.Brokers[name].Identity)
-	}
-	again, err := totp.Reseal(sealed, of, append([]ed25519.PrivateKey{s.identity}, s.formerKeys...), to)
+	again, err := totp.Reseal(sealed, of, append([]age.Identity{s.seal}, s.formerSeals...), doc)
 	return broker.ResealedSeed{Person: of, Was: statement.HashOf(sealed), Sealed: again}, err
 }
 
@@ -138,7 +135,7 @@ func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
 		if err != nil || seed.Person != of || len(recipientsOf(doc).lacking(seed.Sealed)) > 0 {
 			continue
 		}
-		if opened, err := totp.Unseal(seed.Sealed, s.identity); err == nil && opened.Person == of {
+		if opened, err := totp.Unseal(seed.Sealed, s.seal); err == nil && opened.Person == of {
 			return seed, nil
 		}
 	}

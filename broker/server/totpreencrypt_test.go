@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/base64"
 	"log/slog"
@@ -17,6 +16,7 @@ import (
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // alice has enrolled when the policy lists b2. Somebody with b2's key leads.
@@ -45,13 +45,13 @@ func TestTOTPSecretIsReencryptedForNewBroker(t *testing.T) {
 			}), "dave")
 			j.mustSubmit(revision)
 			j.deployment.AdoptPolicy(revision)
-			config := Config{Cluster: j.node, Seeds: key, Member: soleMember{j.node}, Now: j.server.now,
+			config := Config{Cluster: j.node, Seal: signtest.Unsealer(key), Member: soleMember{j.node}, Now: j.server.now,
 				Random: rand.Reader, Log: slog.New(slog.DiscardHandler)}
 			if c.asksB1 {
 				config.Peers = j.peersWithKey(key)
 			}
 			if c.hasOldKey {
-				config.FormerSeeds = []ed25519.PrivateKey{j.deployment.BrokerKey}
+				config.FormerSeals = append(config.FormerSeals, signtest.Unsealer(j.deployment.BrokerKey))
 			}
 			if left, err := New(config).resealOnce(t.Context()); left != c.left {
 				t.Fatalf("%d are left: %v", left, err)
@@ -63,7 +63,7 @@ func TestTOTPSecretIsReencryptedForNewBroker(t *testing.T) {
 			}
 			var sealed []byte
 			j.must(j.node.ReadLinearizable(t.Context(), func(state *fsm.State) { sealed, _ = state.SealedSeed("alice") }))
-			if opened, _ := totp.Unseal(sealed, key); c.left == 0 && !slices.Equal(opened.Recovery, seed.Recovery) {
+			if opened, _ := totp.Unseal(sealed, config.Seal); c.left == 0 && !slices.Equal(opened.Recovery, seed.Recovery) {
 				t.Error("b2 does not open alice's seed")
 			}
 			j.mustSubmit(j.requestWithCode("alice", j.code(seed)))

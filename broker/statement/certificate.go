@@ -14,7 +14,7 @@ func (c Certificate) check() error {
 	return firstError(
 		c.Head.check(KindCertificate, byPerson),
 		checkID("grant", c.Grant, "g-"),
-		checkParses("key", c.Key, ParseKey),
+		checkParses("key", c.Key, ForOpenSSH.Parse),
 	)
 }
 

@@ -12,7 +12,7 @@ type Enrolment struct {
 	Head      `json:",embed"`
 	Token     Proof `json:"token"`
 	MachineID Hash  `json:"machine_id"` // sha256 of /etc/machine-id's content without newline
-	Identity  Key   `json:"identity"`   // ssh-ed25519, or ecdsa-sha2-nistp256 since rules version 6
+	Identity  Key   `json:"identity"`   // the host's key for TLS and reports
 	HostKeys  []Key `json:"host_keys"`  // 1–8 keys, sorted and unique
 }
 
@@ -27,7 +27,7 @@ func (e Enrolment) check() error {
 	}
 	return firstError(
 		inField("token", e.Token.checkSize()),
-		checkIdentity("identity", e.Identity),
+		checkParses("identity", e.Identity, ForHost.Parse),
 		checkSorted("host_keys", e.HostKeys, 1, MaxKeys, ParseKey),
 	)
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// MaxSealed is the maximum size of an encrypted TOTP secret, in bytes.
-const MaxSealed = 16 << 10
+// MaxSealed is the maximum size of an encrypted TOTP secret, in bytes. It is enough for 24 brokers.
+const MaxSealed = 40 << 10
 
 // FactorChange says how a Factor message changes a user's TOTP enrolment.
 type FactorChange string

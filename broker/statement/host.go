@@ -4,25 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 )
-
-// checkIdentity accepts the types of key with which a host can authenticate in TLS.
-func checkIdentity(field string, k Key) error { return checkKeyOf(field, k, Ed25519, ECDSA) }
-
-func checkKeyOf(field string, k Key, types ...KeyType) error {
-	if err := checkParses(field, k, ParseKey); err != nil {
-		return err
-	}
-	var algorithms []string
-	for _, t := range types {
-		algorithms = append(algorithms, t.Algorithm())
-	}
-	if !slices.Contains(algorithms, k.Type()) {
-		return fmt.Errorf("%s: the key type is %s, but must be %s", field, k.Type(), strings.Join(algorithms, " or "))
-	}
-	return nil
-}
 
 // CheckLabels checks a host's labels: at most 64, names ^[a-z][a-z0-9._-]{0,62}$, values of 1 to 63 letters, digits and
 // . _ -.

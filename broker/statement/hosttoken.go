@@ -12,7 +12,7 @@ type HostToken struct {
 	Name      HostName          `json:"name"`
 	Labels    map[string]string `json:"labels"`
 	Addresses []string          `json:"addresses"` // the addresses that ssh clients dial; sorted and unique
-	Key       Key               `json:"key"`       // the one-time Ed25519 key that must sign the enrolment
+	Key       Key               `json:"key"`       // the one-time key that must sign the enrolment
 	Expires   Time              `json:"expires"`
 
 	// Pool is set if the host belongs to a pool, a group of hosts that enrol without an operator. The token is then
@@ -34,7 +34,7 @@ func (t HostToken) check() error {
 		checkParses("name", t.Name, ParseHostName),
 		CheckLabels(t.Labels),
 		CheckAddresses(t.Addresses),
-		checkKeyOf("key", t.Key, Ed25519),
+		checkParses("key", t.Key, ForHost.Parse),
 		checkBetween("expires", t.Expires, t.Created+1, t.Created.Add(MaxLifetime)),
 		t.checkPool(),
 	)

@@ -13,23 +13,27 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// Key is a public key in canonical authorized_keys form without a comment, "ssh-ed25519 AAAA…". It is ed25519,
-// sk-ed25519, ecdsa-p256, sk-ecdsa-p256, rsa of 3072 to 8192 bits or a passkey, and never a certificate. Because the
-// form is canonical, keys can be compared as strings.
+// Key is a public key in canonical authorized_keys form without a comment, "ssh-ed25519 AAAA…". Its type is in
+// algorithms.go, or it is a passkey. It is never a certificate. Because the form is canonical, keys can be compared as
+// strings.
 type Key string
 
-// Limits for parsing. The longest key is rsa of 8192 bits.
+// Limits for parsing. The longest key is ssh-mldsa44-ed25519.
 const (
-	maxKeyText = 1600
+	maxKeyText = 1848
 	minRSABits = 3072
 	maxRSABits = 8192
 )
 
-const keyHint = "use ed25519, ecdsa-p256, rsa of 3072 to 8192 bits, or a security key (ssh-keygen -t ed25519)"
+const keyHint = "use ecdsa, ed25519, mldsa44-ed25519, rsa of 3072 to 8192 bits, or a security key on a 256-bit curve " +
+	"(ssh-keygen -t ecdsa -b 384)"
 
 // ParseKey reads the canonical form: type, one space, base64; no options, no comment, no newline.
 func ParseKey(s string) (Key, error) {
 	name, text, ok := strings.Cut(s, " ")
+	if err := CheckKeyType(name); err != nil && strings.HasPrefix(text, "AAAA") {
+		return "", err
+	}
 	if !ok || len(s) > maxKeyText {
 		return "", fmt.Errorf("key %.40q: expected the key type and base64 data as in a .pub file, without a comment", s)
 	}
@@ -67,7 +71,10 @@ func KeyOf(public ssh.PublicKey) (Key, error) {
 	if public == nil {
 		return "", errors.New("the key is missing")
 	}
-	if err := checkKeyType(public); err != nil {
+	if err := CheckKeyType(public.Type()); err != nil {
+		return "", err
+	}
+	if err := checkStrength(public); err != nil {
 		return "", fmt.Errorf("key of type %.60q: %w", public.Type(), err)
 	}
 	return textOf(public), nil
@@ -130,8 +137,16 @@ type skECDSAKey struct {
 	Application string
 }
 
-// checkKeyType refuses every type and strength of key that is not accepted.
-func checkKeyType(public ssh.PublicKey) error {
+// CheckKeyType refuses a type of key that is not accepted, given the first word of its .pub file.
+func CheckKeyType(name string) error {
+	if algorithmNamed(name).uses == 0 {
+		return fmt.Errorf("key of type %.60q: not accepted: %s", name, keyHint)
+	}
+	return nil
+}
+
+// checkStrength refuses a weak key of an accepted type.
+func checkStrength(public ssh.PublicKey) error {
 	switch public.Type() {
 	case ssh.KeyAlgoED25519:
 		point := bytes.TrimPrefix(public.Marshal(), []byte(ed25519Header))
@@ -152,13 +167,10 @@ func checkKeyType(public ssh.PublicKey) error {
 			return err
 		}
 		return checkApplication(w.Application)
-	case ssh.KeyAlgoECDSA256:
-		return nil
 	case ssh.KeyAlgoRSA:
 		return checkRSA(public)
-	default:
-		return errors.New("not accepted: " + keyHint)
 	}
+	return nil
 }
 
 func checkRSA(public ssh.PublicKey) error {

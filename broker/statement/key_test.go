@@ -1,8 +1,6 @@
 package statement_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
 	"encoding/base64"
@@ -38,25 +36,15 @@ func (c otherPublicKey) PublicKey() ssh.PublicKey { return c.public }
 
 func weakSigners(t testing.TB) map[string]ssh.Signer {
 	t.Helper()
-	p521, err := ecdsa.GenerateKey(elliptic.P521(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
 	plain := signtest.Ed25519("alice")
 	certificate := &ssh.Certificate{Key: plain.PublicKey(), CertType: ssh.UserCert, ValidPrincipals: []string{"alice"}}
 	if err := certificate.SignCert(rand.Reader, signtest.Ed25519("ca")); err != nil {
 		t.Fatal(err)
 	}
-	out := map[string]ssh.Signer{
+	return map[string]ssh.Signer{
 		"rsa of 2048 bits": signtest.RSA(2048),
 		"a certificate":    otherPublicKey{plain, certificate},
 	}
-	for name, private := range map[string]any{"ecdsa-p384": signtest.P384("alice"), "ecdsa-p521": p521} {
-		if out[name], err = ssh.NewSignerFromKey(private); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return out
 }
 
 func TestMalformedOrWeakPublicKeyIsRefused(t *testing.T) {

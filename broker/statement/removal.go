@@ -23,7 +23,7 @@ func (r Removal) check() error {
 	return firstError(
 		r.Head.check(KindRemoval, byPerson),
 		checkParses("name", r.Name, ParseHostName),
-		checkIdentity("identity", r.Identity),
+		checkParses("identity", r.Identity, ForHost.Parse),
 		inField("why", CheckText(r.Why, MaxReason)),
 	)
 }

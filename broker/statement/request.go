@@ -44,7 +44,7 @@ func (r Request) check() error {
 		inField("ticket", CheckText(r.Ticket, MaxTicket)),
 		checkOptional("at", r.At, r.Created, r.Created.Add(MaxLifetime)),
 		checkBetween("expires", r.Expires, r.Created+1, r.Created.Add(MaxLifetime)),
-		checkSorted("keys", r.Keys, 0, MaxKeys, ParseKey),
+		checkSorted("keys", r.Keys, 0, MaxKeys, ForOpenSSH.Parse),
 		r.checkExtends(),
 		checkCode("code", r.Code),
 		r.checkCommand(),

@@ -1,6 +1,7 @@
 package signer
 
 import (
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -14,17 +15,22 @@ import (
 )
 
 // Generate creates a new key file at path, which must not exist. The key has no passphrase and is readable only by its
-// owner. Generate returns the public key after syncing the file and its directory.
-func Generate(rand io.Reader, keyType statement.KeyType, path, comment string) (statement.Key, error) {
+// owner. The trailer is written after it. Generate returns the public key after syncing the file and its directory.
+func Generate(rand io.Reader, keyType statement.KeyType, path, comment, trailer string) (statement.Key, error) {
 	private, key, err := keyType.NewKey(rand)
 	if err != nil {
 		return "", fmt.Errorf("new key %s: %w", path, err)
 	}
-	block, err := ssh.MarshalPrivateKey(private, comment)
+	block := &pem.Block{Type: "PRIVATE KEY"}
+	if keyType == statement.MLDSA44 { // OpenSSH has no format for it
+		block.Bytes, err = x509.MarshalPKCS8PrivateKey(private)
+	} else {
+		block, err = ssh.MarshalPrivateKey(private, comment)
+	}
 	if err != nil {
 		return "", fmt.Errorf("new key %s: %w", path, err)
 	}
-	if err := writeNew(path, pem.EncodeToMemory(block)); err != nil {
+	if err := writeNew(path, append(pem.EncodeToMemory(block), trailer...)); err != nil {
 		return "", fmt.Errorf("new key: %w", err)
 	}
 	return key, nil

@@ -48,10 +48,6 @@ func issued(t *testing.T) *ssh.Certificate {
 
 // TestSignRefusesInvalidCertificateParameters tries wrong principals, times, options and extensions, and weak keys.
 func TestSignRefusesInvalidCertificateParameters(t *testing.T) {
-	weak, err := ssh.NewSignerFromKey(signtest.P384("laptop"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	for name, c := range map[string]struct {
 		edit func(*signer.Spec)
 		want string
@@ -68,7 +64,6 @@ func TestSignRefusesInvalidCertificateParameters(t *testing.T) {
 		"a principal one byte long":   {func(s *signer.Spec) { s.Principal = principal + "a" }, "principal"},
 		"a principal with a digit 1":  {func(s *signer.Spec) { s.Principal = principal[:31] + "1" }, "principal"},
 		"no key":                      {func(s *signer.Spec) { s.Key = "" }, "key"},
-		"a key of ecdsa-p384":         {func(s *signer.Spec) { s.Key = raw(weak.PublicKey()) }, "key of type"},
 		"a key of rsa 2048": {func(s *signer.Spec) { s.Key = raw(signtest.RSA(2048).PublicKey()) },
 			"2048 bits"},
 		"a certificate for a key": {func(s *signer.Spec) {
@@ -130,15 +125,10 @@ type brokenCA struct {
 func (b brokenCA) Sign(_ io.Reader, data []byte) (*ssh.Signature, error) { return b.sign(data) }
 
 func TestSigningFailsIfTheCAReturnsAWeakOrInvalidSignature(t *testing.T) {
-	p384, err := ssh.NewSignerFromKey(signtest.P384("ca"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	certificate := issued(t)
 	for name, c := range map[string]ssh.Signer{
 		"none":          nil,
 		"a weak one":    signtest.RSA(2048),
-		"ecdsa-p384":    p384,
 		"a certificate": certificateKey{ca, certificate},
 		"signing something else": brokenCA{ca, func([]byte) (*ssh.Signature, error) {
 			return ca.Sign(rand.Reader, []byte("x"))

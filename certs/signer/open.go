@@ -1,6 +1,7 @@
 package signer
 
 import (
+	"crypto/mldsa"
 	"errors"
 	"fmt"
 	"os"
@@ -16,9 +17,9 @@ import (
 const maxFile = 16 << 10
 
 // Open returns a signer for a private key. The argument is a file path, or "agent:SOCKET#SHA256:FINGERPRINT" for a key
-// in an ssh-agent. Key types that signed messages do not accept (DSA, P-384, RSA below 3072 bits) are refused.
+// in an ssh-agent. Key types that signed messages do not accept (DSA, RSA below 3072 bits) are refused.
 //
-// A file must be an OpenSSH key without a passphrase, readable only by its owner. It is read once. An ssh-agent is
+// A file must be a key in OpenSSH's format or PKCS #8, without a passphrase, readable only by its owner. It is read once. An ssh-agent is
 // contacted now, to check that it has the key, and again for every signature.
 func Open(place string) (ssh.Signer, error) {
 	if rest, ok := strings.CutPrefix(place, "agent:"); ok {
@@ -68,5 +69,18 @@ func parse(path string, text []byte) (ssh.Signer, error) {
 	if _, err := statement.KeyOf(s.PublicKey()); err != nil {
 		return nil, fmt.Errorf("private key %s: %w", path, err)
 	}
+	raw, _ := ssh.ParseRawPrivateKey(text) // it has just been parsed
+	if private, is := raw.(*mldsa.PrivateKey); is {
+		return seeded{s, private}, nil
+	}
 	return s, nil
 }
+
+// seeded is an ML-DSA key that can also sign for witnesses; see logtree.SignForWitnesses.
+type seeded struct {
+	ssh.Signer
+	private *mldsa.PrivateKey
+}
+
+// Seed returns the key's secret.
+func (s seeded) Seed() []byte { return s.private.Bytes() }

@@ -35,7 +35,7 @@ func keyFile(t *testing.T, text []byte, mode os.FileMode) string {
 
 func TestGeneratedCAKeyIsReadableBySignerAndSSHKeygen(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ca")
-	key, err := signer.Generate(rand.Reader, statement.Ed25519, path, "ca of b1")
+	key, err := signer.Generate(rand.Reader, statement.Ed25519, path, "ca of b1", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestKeyGenerationNeverOverwritesExistingPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range []string{there, link, dir, filepath.Join(dir, "no", "ca")} {
-		if _, err := signer.Generate(rand.Reader, statement.Ed25519, path, ""); err == nil {
+		if _, err := signer.Generate(rand.Reader, statement.Ed25519, path, "", ""); err == nil {
 			t.Errorf("%s: generated", path)
 		}
 	}
@@ -81,10 +81,6 @@ func TestKeyGenerationNeverOverwritesExistingPath(t *testing.T) {
 
 func TestCAKeyFileIsRefusedIfOthersCanReadItOrItsKeyIsUnsupported(t *testing.T) {
 	good := signtest.Ed25519("ca").PEM()
-	p384, err := ssh.MarshalPrivateKey(signtest.P384("ca"), "")
-	if err != nil {
-		t.Fatal(err)
-	}
 	locked, err := ssh.MarshalPrivateKeyWithPassphrase(signtest.P384("ca"), "", []byte("secret"))
 	if err != nil {
 		t.Fatal(err)
@@ -98,10 +94,9 @@ func TestCAKeyFileIsRefusedIfOthersCanReadItOrItsKeyIsUnsupported(t *testing.T) 
 		"empty":                 {keyFile(t, nil, 0o600), "no key"},
 		"a public key": {keyFile(t, ssh.MarshalAuthorizedKey(signtest.Ed25519("ca").PublicKey()), 0o600),
 			"no key"},
-		"too long":            {keyFile(t, bytes.Repeat([]byte("x"), 17<<10), 0o600), "longer than"},
-		"locked":              {keyFile(t, pem.EncodeToMemory(locked), 0o600), "passphrase"},
-		"a key of ecdsa-p384": {keyFile(t, pem.EncodeToMemory(p384), 0o600), "not accepted"},
-		"a key of rsa 2048":   {keyFile(t, signtest.RSA(2048).PEM(), 0o600), "2048 bits"},
+		"too long":          {keyFile(t, bytes.Repeat([]byte("x"), 17<<10), 0o600), "longer than"},
+		"locked":            {keyFile(t, pem.EncodeToMemory(locked), 0o600), "passphrase"},
+		"a key of rsa 2048": {keyFile(t, signtest.RSA(2048).PEM(), 0o600), "2048 bits"},
 	} {
 		s, err := signer.Open(c.path)
 		if err == nil || s != nil || !strings.Contains(err.Error(), c.want) {

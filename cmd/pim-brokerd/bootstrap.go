@@ -98,26 +98,16 @@ func explainKeyError(name statement.BrokerName, err error) error {
 
 // checkKeys compares this broker's keys with those in the policy.
 func checkKeys(c config, listed policy.Broker) error {
-	path := filepath.Join(c.Dir, identityFile)
-	_, identity, err := readIdentity(path)
-	if err != nil {
+	held, err := readPublicKeys(c)
+	switch {
+	case err != nil:
 		return err
-	}
-	if identity != listed.Identity {
-		return otherKeyError{identityFile, path}
-	}
-
-	for _, key := range []struct {
-		which, place string
-		listed       statement.Key
-	}{{caFile, c.CA, listed.CA}, {logFile, c.Log, listed.Log}} {
-		held, err := openPublic(key.place)
-		if err != nil {
-			return err
-		}
-		if held != key.listed {
-			return otherKeyError{key.which, key.place}
-		}
+	case held.Identity != listed.Identity || held.Seal != listed.Seal:
+		return otherKeyError{identityFile, filepath.Join(c.Dir, identityFile)}
+	case held.CA != listed.CA:
+		return otherKeyError{caFile, c.CA}
+	case held.Log != listed.Log:
+		return otherKeyError{logFile, c.Log}
 	}
 	return nil
 }

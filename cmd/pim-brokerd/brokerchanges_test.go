@@ -169,7 +169,7 @@ func TestRunbookRecoversSingleBrokerAfterAddressChange(t *testing.T) {
 	t.Parallel()
 	dave, brokers := deploymentOf(t, "b1")
 	laptop := newUser(t)
-	laptop.mustRun(0, "login", "--no-sso", dave.file(userChain), "--key", dave.file(".ssh/id_ed25519"))
+	laptop.mustRun(0, "login", "--no-sso", dave.file(userChain), "--key", dave.file(".ssh/id_ecdsa"))
 	mustSay(t, dave.mustRun(1, "policy", "edit", "brokers.b1.address="+freeAddress(), "--yes"), "pim-ssh policy sign")
 	brokers[0].renumber()
 	mustSay(t, dave.mustRun(69, "cluster", "status"), "PIM_SSH_BROKER=HOST:PORT", "broker-changes.md")

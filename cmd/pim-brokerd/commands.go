@@ -16,8 +16,8 @@ func commandLine() program.CommandLine {
 			issue SSH certificates and keep the audit log. To set one up, run setup.`,
 		Commands: []program.Command{{
 			Name: "setup", Setup: setupCommand, SuggestFor: []string{"install"},
-			Usage: []string{"--address HOST:PORT [--name NAME] [--ca-type TYPE] [--json] [--yes]",
-				"--address HOST:PORT [--no-start] [--config FILE] [--dir DIR]"},
+			Usage: []string{"--address HOST:PORT [--name NAME] [--ca-type TYPE] [--policy-version N]",
+				"--address HOST:PORT [--json] [--yes] [--no-start] [--config FILE] [--dir DIR]"},
 			Short: "create this broker's keys, start it, and print the next command",
 			Long: `Create this broker's keys and broker.yaml, and start the service. The broker then waits for its first
 				policy. The command prints a line for pim-ssh init, which creates a new deployment, or for pim-ssh cluster add,
@@ -27,7 +27,7 @@ func commandLine() program.CommandLine {
 			Example: "sudo pim-brokerd setup --address b1.corp.example:7443",
 		}, {
 			Name: "init", Setup: initCommand,
-			Usage: []string{"--name NAME --address HOST:PORT [--dir DIR] [--ca-type TYPE]"},
+			Usage: []string{"--name NAME --address HOST:PORT [--dir DIR] [--ca-type TYPE] [--policy-version N]"},
 			Short: "create this broker's keys and print its entry for policy.yaml",
 			Long: `Create this broker's identity, CA and log keys, and print the lines to add to policy.yaml. Existing
 				keys are kept, so you can run the command again to print the same lines.`,
@@ -81,7 +81,7 @@ func commandLine() program.CommandLine {
 			Long: `Verify the audit log on this broker's disk and write it to FILE as an encrypted backup, for
 				pim-ssh cluster restore. Stop the broker first. Use this command when the cluster is lost; while it is
 				running, use pim-ssh cluster backup instead.`,
-			Example: `sudo pim-brokerd export /root/b1.backup --to "$(age-keygen -y backup.key)"`,
+			Example: `sudo pim-brokerd export /root/b1.backup --to "$(cat backup.pub)"`,
 		}, {
 			Name: "quarantine", Setup: quarantineCommand, SuggestFor: []string{"reset"},
 			Usage: []string{"[--dir DIR]"},

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -139,7 +140,7 @@ func (d *deployment) listenAndMakeKeys(ctx context.Context, listen string) error
 	d.people = map[statement.Person]statement.Key{}
 	for _, person := range devPeople {
 		path := filepath.Join(d.path("keys"), string(person))
-		public, err := makeKey(statement.Ed25519, path, string(person))
+		public, err := makeKey(statement.P384, path, string(person))
 		if err != nil {
 			return err
 		}
@@ -176,13 +177,13 @@ func (d *deployment) bootstrapOnce() error {
 }
 
 func (d *deployment) firstPolicy() (statement.Proof, error) {
-	listed, err := makeKeys(d.path("broker"), devName, statement.Ed25519)
+	listed, err := prepareKeys(config{Dir: d.path("broker")}.withDefaults(), devName, keyTypes{})
 	if err != nil {
 		return statement.Proof{}, err
 	}
 
-	fill := []string{"@address@", d.listener.Addr().String(), "@identity@", string(listed.Identity),
-		"@ca@", string(listed.CA), "@log@", string(listed.Log)}
+	listed.Address = d.listener.Addr().String()
+	fill := []string{"@broker@", policyfile.BrokerEntry(listed, strconv.Quote)}
 	for person, key := range d.people {
 		fill = append(fill, "@"+string(person)+"@", string(key))
 	}

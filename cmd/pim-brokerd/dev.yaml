@@ -18,7 +18,7 @@ stewards: {threshold: 1, people: [dave]}
 operators: [dave]
 auditors: [frank]
 brokers:
-  dev: {address: "@address@", identity: "@identity@", ca: "@ca@", log: "@log@"}
+  dev: @broker@
 
 # A role says what it gives on which hosts, who may request it, and who must approve.
 roles:

@@ -47,10 +47,12 @@ func (d *deployment) startHost(ctx context.Context, name statement.HostName) err
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if _, err := makeKey(statement.Ed25519, path, string(name)); err != nil {
+	key, err := makeKey(d.chain.Current().KeyType(), path, string(name))
+	if err != nil {
 		return err
 	}
-	private, key, err := readIdentity(path)
+	text, _ := os.ReadFile(path) // makeKey has just read or written it
+	private, err := statement.ParsePrivateKey(text)
 	if err != nil {
 		return err
 	}
@@ -85,7 +87,7 @@ func (d *deployment) startHost(ctx context.Context, name statement.HostName) err
 
 // enrol registers the simulated host with the broker. Its enrolment token is signed by dave, the trial's operator.
 func (h *devHost) enrol(ctx context.Context) error {
-	once, onceKey, err := statement.Ed25519.NewKey(rand.Reader)
+	once, onceKey, err := h.chain.Current().KeyType().NewKey(rand.Reader)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/auditlog/backup"
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditlog/verifylog"
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
@@ -34,7 +35,7 @@ func exportCommand(flags *flag.FlagSet) program.Action {
 		if len(to) == 0 {
 			return program.Usagef("export requires --to KEY")
 		}
-		keys, err := backup.ParseKeys(to)
+		keys, err := agekey.Parse(to...)
 		if err != nil {
 			return fmt.Errorf("--to: %w", err)
 		}

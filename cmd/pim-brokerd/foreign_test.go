@@ -2,7 +2,7 @@ package main
 
 import (
 	"bytes"
-	"crypto/ed25519"
+	"crypto"
 	"crypto/rand"
 	"crypto/tls"
 	"fmt"
@@ -27,14 +27,14 @@ func onlyBrokerKeysSpeakRaft(t *testing.T, r *testCluster) {
 	follower := r.follower()
 	address := r.brokers[follower].address
 	pins := []statement.Key{r.deployment.Chain.Current().Brokers[follower].Identity}
-	broker := func(name statement.BrokerName) ed25519.PrivateKey {
-		private, _, err := readIdentity(filepath.Join(r.brokers[name].dir, identityFile))
+	broker := func(name statement.BrokerName) crypto.Signer {
+		id, err := readIdentity(filepath.Join(r.brokers[name].dir, identityFile))
 		r.must(err)
-		return private
+		return id.private
 	}
 	person, _ := brokertest.PrivateKey(t)
 	for name, try := range map[string]struct {
-		key    ed25519.PrivateKey
+		key    crypto.Signer
 		enters bool
 	}{
 		"another broker's key":   {broker(r.leader()), true},
@@ -133,9 +133,9 @@ func unlistedBrokerIsRefused(t *testing.T, r *testCluster) {
 	if events, err := calls.Events(t.Context(), leader, 0); err == nil {
 		t.Errorf("it was shown %d events", len(events))
 	}
-	private, _, err := readIdentity(filepath.Join(r.brokers[gone].dir, identityFile))
+	id, err := readIdentity(filepath.Join(r.brokers[gone].dir, identityFile))
 	r.must(err)
-	own, err := api.SelfSigned(rand.Reader, private)
+	own, err := api.SelfSigned(rand.Reader, id.private)
 	r.must(err)
 	if said := refusalMessage(t, leader.Address,
 		api.ClientTLS(api.ProtocolRaft, []statement.Key{leader.Identity}, &own), string(gone)); !strings.HasPrefix(said,

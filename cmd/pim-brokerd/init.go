@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
 	"flag"
@@ -12,13 +11,17 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 
-	"golang.org/x/crypto/ssh"
-
+	"pim-ssh/broker/lib/agekey"
+	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
+	"pim-ssh/cluster/storage"
 	"pim-ssh/cmd/internal/program"
 )
 
@@ -27,8 +30,8 @@ func initCommand(flags *flag.FlagSet) program.Action {
 	name := flags.String("name", "", "this broker's `NAME` in the policy")
 	address := flags.String("address", "", "the `HOST:PORT` at which users, hosts and other brokers reach this broker")
 	dir := dirFlag(flags)
-	var caType statement.KeyType
-	flags.Var(&caType, "ca-type", "the `TYPE` of a new CA key: ed25519 (the default) or ecdsa")
+	var types keyTypes
+	types.declare(flags)
 	return func(_ context.Context, _ []string) error {
 		if *name == "" {
 			return program.Usagef("init requires --name NAME")
@@ -40,21 +43,21 @@ func initCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return err
 		}
-		return initialise(stdout, c, *name, *address, caType)
+		return initialise(stdout, c, *name, *address, types)
 	}
 }
 
-func initialise(out io.Writer, c config, called, address string, caType statement.KeyType) error {
+func initialise(out io.Writer, c config, called, address string, types keyTypes) error {
 	name, err := statement.ParseBrokerName(called)
 	if err := errors.Join(err, checkAddress(address)); err != nil {
 		return err
 	}
-	listed, err := prepareKeys(c, name, caType)
+	listed, err := prepareKeys(c, name, types)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "brokers:\n  %s: {address: %q, identity: %q, ca: %q, log: %q}\n", name, address,
-		string(listed.Identity), string(listed.CA), string(listed.Log))
+	listed.Address = address
+	fmt.Fprintf(out, "brokers:\n  %s: %s\n", name, policyfile.BrokerEntry(listed, strconv.Quote))
 	return nil
 }
 
@@ -68,82 +71,90 @@ func checkAddress(address string) error {
 	return nil
 }
 
-// prepareKeys creates the keys that are missing, and returns those that the broker will use. Without a caType an existing
-// CA key may be of any type, and a new one is Ed25519.
-func prepareKeys(c config, name statement.BrokerName, caType statement.KeyType) (policy.Broker, error) {
-	if _, err := makeKeys(c.Dir, name, cmp.Or(caType, statement.Ed25519)); err != nil {
-		return policy.Broker{}, err
+// keyTypes holds the flags that decide the types of new keys. The zero value means the defaults.
+type keyTypes struct {
+	ca      statement.KeyType
+	version int // of the policy that is to list the keys
+}
+
+func (t *keyTypes) declare(flags *flag.FlagSet) {
+	flags.Var(&t.ca, "ca-type", "the `TYPE` of a new CA key: ecdsa (the default) or ed25519")
+	flags.IntVar(&t.version, "policy-version", 0, "make keys for a deployment whose policy has the older version `N`")
+}
+
+// prepareKeys creates the name file and the keys that are missing, and returns the keys that the broker will use. An
+// existing key may be of any type, unless a flag asks for another.
+func prepareKeys(c config, name statement.BrokerName, types keyTypes) (listed policy.Broker, err error) {
+	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+		return listed, err
 	}
-	listed, err := readPublicKeys(c)
-	if err == nil && caType != "" && listed.CA.Type() != caType.Algorithm() {
+	switch known, err := readName(c.Dir); {
+	case err == nil && known != name:
+		return listed, fmt.Errorf("%s already belongs to broker %s", c.Dir, known)
+	case err != nil:
+		if err := os.WriteFile(filepath.Join(c.Dir, nameFile), []byte(name+"\n"), 0o600); err != nil {
+			return listed, err
+		}
+	}
+
+	doc := policy.Document{V: cmp.Or(types.version, policy.Version)}
+	caType := policy.KeyTypeIn(doc.V, types.ca)
+	ownType := statement.Ed25519
+	if doc.V >= policy.NewKeysVersion {
+		ownType = statement.MLDSA44
+	}
+	for file, keyType := range map[string]statement.KeyType{identityFile: ownType, logFile: ownType, caFile: caType} {
+		path := filepath.Join(c.Dir, file)
+		key, err := makeKey(keyType, path, string(name)+" "+file)
+		if err == nil && !doc.AcceptsTypeOf(key) {
+			err = setAside(c.Dir, path)
+			if err == nil {
+				_, err = makeKey(keyType, path, string(name)+" "+file)
+			}
+		}
+		if err != nil {
+			return listed, err
+		}
+	}
+
+	listed, err = readPublicKeys(c)
+	// A P-256 CA counts as ecdsa, because that is what the flag made before release 0.8.0.
+	if err == nil && types.ca != "" && !strings.Contains(listed.CA.Type(), types.ca.Flag()) {
 		err = fmt.Errorf("the CA key %s already exists and has the type %s; to replace it, move it away and run "+
 			"this command again; keep the old key, because hosts refuse this broker's certificates until the policy "+
-			"lists the new one", c.CA,
-			listed.CA.Type())
+			"lists the new one", c.CA, listed.CA.Type())
 	}
 	return listed, err
 }
 
-// readPublicKeys returns the public halves of the broker's three keys, from the places that its settings name.
-func readPublicKeys(c config) (listed policy.Broker, err error) {
-	if listed.Identity, err = openPublic(filepath.Join(c.Dir, identityFile)); err != nil {
-		return listed, err
+// setAside renames a key that is too new for the policy's version, unless the broker may be running with it.
+func setAside(dir, path string) error {
+	if _, err := storage.ReadID(dir); !errors.Is(err, storage.ErrEmpty) {
+		return fmt.Errorf("%s is too new for that policy version; unless the policy lists it, move it away and run this command again", path)
 	}
-	if listed.CA, err = openPublic(c.CA); err != nil {
-		return listed, err
-	}
-	listed.Log, err = openPublic(c.Log)
-	return listed, err
+	return atomicfile.Rename(path, path+".unused")
 }
 
-// makeKeys creates the name file and the identity, CA and log keys if they are missing, and returns the public keys.
-func makeKeys(dir string, name statement.BrokerName, caType statement.KeyType) (listed policy.Broker, err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return listed, err
-	}
-	switch known, err := readName(dir); {
-	case err == nil && known != name:
-		return listed, fmt.Errorf("%s already belongs to broker %s", dir, known)
-	case err != nil:
-		if err := os.WriteFile(filepath.Join(dir, nameFile), []byte(name+"\n"), 0o600); err != nil {
-			return listed, err
-		}
-	}
-
-	for file, key := range map[string]*statement.Key{identityFile: &listed.Identity, logFile: &listed.Log} {
-		if *key, err = makeKey(statement.Ed25519, filepath.Join(dir, file), string(name)+" "+file); err != nil {
-			return listed, err
-		}
-	}
-	listed.CA, err = makeKey(caType, filepath.Join(dir, caFile), string(name)+" "+caFile)
-	return listed, err
+// readPublicKeys returns the public halves of the broker's keys, from the places that its settings name.
+func readPublicKeys(c config) (policy.Broker, error) {
+	id, errIdentity := readIdentity(filepath.Join(c.Dir, identityFile))
+	ca, errCA := openPublic(c.CA)
+	log, errLog := openPublic(c.Log)
+	return policy.Broker{Identity: id.public, CA: ca, Log: log, Seal: id.seal}, cmp.Or(errIdentity, errCA, errLog)
 }
 
+// makeKey creates a key file if it is missing, and returns the public key.
 func makeKey(keyType statement.KeyType, path, comment string) (statement.Key, error) {
-	if filecheck.IsMissing(path) {
-		return signer.Generate(rand.Reader, keyType, path, comment)
+	if !filecheck.IsMissing(path) {
+		return openPublic(path)
 	}
-	return openPublic(path)
-}
-
-// readIdentity reads an ed25519 private key that nobody but its owner can read.
-func readIdentity(path string) (ed25519.PrivateKey, statement.Key, error) {
-	public, err := openPublic(path)
-	if err != nil {
-		return nil, "", err
+	var trailer string
+	if keyType == statement.MLDSA44 && filepath.Base(path) == identityFile {
+		unseal, err := agekey.New()
+		if err != nil {
+			return "", err
+		}
+		trailer = unseal.String() + "\n"
 	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, "", err
-	}
-
-	raw, err := ssh.ParseRawPrivateKey(text)
-	if err != nil {
-		return nil, "", fmt.Errorf("%s: %w", path, err)
-	}
-	private, isEd25519 := raw.(*ed25519.PrivateKey)
-	if !isEd25519 {
-		return nil, "", fmt.Errorf("%s: a broker's identity key must be an ed25519 key", path)
-	}
-	return *private, public, nil
+	return signer.Generate(rand.Reader, keyType, path, comment, trailer)
 }

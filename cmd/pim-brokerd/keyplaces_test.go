@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ import (
 func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "b1")
 	ca := signtest.ECDSA("ca")
-	listed, err := makeKeys(dir, "b1", statement.Ed25519)
+	listed, err := prepareKeys(config{Dir: dir}.withDefaults(), "b1", keyTypes{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +35,7 @@ func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 		t.Errorf("with the policy of before: %v, want %q", err, want)
 	}
 	var said bytes.Buffer
-	if err := initialise(&said, c, "b1", "b1:7443", ""); err != nil ||
+	if err := initialise(&said, c, "b1", "b1:7443", keyTypes{}); err != nil ||
 		!strings.Contains(said.String(), string(signtest.Public(ca))) {
 		t.Errorf("init prints %s, %v", said.String(), err)
 	}
@@ -52,21 +53,44 @@ func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 	}
 }
 
-func TestInitCommandCreatesAnECDSAKeyForTheCAOnlyIfItHasNoKeyYet(t *testing.T) {
+func printedByInit(c config, types keyTypes) (string, error) {
+	var said bytes.Buffer
+	err := initialise(&said, c, "b1", "b1:7443", types)
+	return said.String(), err
+}
+
+func TestInitCreatesKeysThatThePolicyVersionAccepts(t *testing.T) {
+	for types, want := range map[keyTypes]string{
+		{}:                               `identity: "ssh-mldsa-44 .* ca: "ecdsa-sha2-nistp384 .* log: "ssh-mldsa-44 .* seal: "age1pq1`,
+		{ca: statement.Ed25519}:          `identity: "ssh-mldsa-44 .* ca: "ssh-ed25519 .* log: "ssh-mldsa-44 .* seal: "age1pq1`,
+		{version: 8}:                     `identity: "ssh-ed25519 .* ca: "ssh-ed25519 .* log: "ssh-ed25519 [^ ]*"}`,
+		{version: 8, ca: statement.P384}: `identity: "ssh-ed25519 .* ca: "ecdsa-sha2-nistp256 .* log: "ssh-ed25519 [^ ]*"}`,
+	} {
+		c := config{Dir: t.TempDir()}.withDefaults()
+		first, err := printedByInit(c, types)
+		if err != nil || !regexp.MustCompile(want).MatchString(first) {
+			t.Fatalf("%+v: init prints %s, %v", types, first, err)
+		}
+		for _, types := range []keyTypes{types, {}} {
+			if again, err := printedByInit(c, types); again != first {
+				t.Errorf("%+v: a second run prints %s, %v", types, again, err)
+			}
+		}
+	}
+}
+
+func TestInitReplacesUnusedKeysOnlyIfTheyAreTooNewForThePolicy(t *testing.T) {
 	c := config{Dir: t.TempDir()}.withDefaults()
-	printed := func(caType statement.KeyType) (string, error) {
-		var said bytes.Buffer
-		err := initialise(&said, c, "b1", "b1:7443", caType)
-		return said.String(), err
+	if _, err := printedByInit(c, keyTypes{}); err != nil {
+		t.Fatal(err)
 	}
-	first, err := printed(statement.ECDSA)
-	if err != nil || !strings.Contains(first, `ca: "ecdsa-sha2-nistp256 `) || strings.Count(first, `"ssh-ed25519 `) != 2 {
-		t.Fatalf("init prints %s, %v", first, err)
+	if said, err := printedByInit(c, keyTypes{ca: statement.Ed25519}); said != "" || err == nil || !strings.Contains(err.Error(), "move it away") {
+		t.Errorf("with another type of CA, init prints %s, %v", said, err)
 	}
-	if again, err := printed(""); again != first {
-		t.Errorf("without the flag it prints %s, %v", again, err)
+	if said, err := printedByInit(c, keyTypes{version: 8}); strings.Count(said, "ssh-ed25519") != 3 {
+		t.Errorf("for version 8, init prints %s, %v", said, err)
 	}
-	if said, err := printed(statement.Ed25519); said != "" || err == nil || !strings.Contains(err.Error(), "move it away") {
-		t.Errorf("with another type it prints %s, %v", said, err)
+	if _, err := readIdentity(filepath.Join(c.Dir, identityFile+".unused")); err != nil {
+		t.Errorf("the first identity was not kept: %v", err)
 	}
 }

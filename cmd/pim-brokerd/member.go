@@ -21,7 +21,8 @@ var version, commit = "dev", ""
 func (m *member) Self() api.PeerStatus {
 	node := m.node.Load()
 	said := api.PeerStatus{Name: m.name, Disk: node.Disk(), Rules: event.Rules, Version: version, Now: clock()}
-	said.Identity = m.secrets.identity
+	said.Identity = m.secrets.identity.public
+	said.Seal = m.secrets.identity.seal
 	// Cannot fail: the broker would not have started with an unsupported key type.
 	said.Log, _ = statement.KeyOf(m.secrets.log.PublicKey())
 	status := node.Status()
@@ -61,7 +62,7 @@ const cloneCheckEvery = 10 * time.Second
 // from the original, so both would vote as the same raft member.
 func (m *member) stopIfClone(ctx context.Context) error {
 	for {
-		own := policy.Broker{Address: m.listed()[m.name].Address, Identity: m.secrets.identity}
+		own := policy.Broker{Address: m.listed()[m.name].Address, Identity: m.secrets.identity.public}
 		shown, err := api.Probe(ctx, nil, own)
 		if err == nil && !bytes.Equal(shown, m.secrets.certificate.Certificate[0]) {
 			return fmt.Errorf("another machine is running as broker %s at %s, so one of the two is a clone; switch the "+

@@ -27,7 +27,7 @@ func (r *testCluster) initBroker(name statement.BrokerName) {
 	dir := r.t.TempDir()
 	b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: os.Args[0],
 		output: &processOutput{}}
-	keys, err := makeKeys(b.dir, name, statement.Ed25519)
+	keys, err := prepareKeys(config{Dir: b.dir}.withDefaults(), name, oldKeys)
 	r.must(err)
 	keys.Address = b.address
 	b.config = write(r.t, dir, string(name)+".yaml", fmt.Sprintf("dir: %s\nlisten: %s\n", b.dir, b.address))

@@ -59,11 +59,7 @@ func (r *testCluster) enrolFactor(person statement.Person) (totp.Seed, uint64) {
 	r.t.Helper()
 	seed, err := totp.Generate(rand.Reader, person)
 	r.must(err)
-	var keys []statement.Key
-	for _, name := range r.names {
-		keys = append(keys, r.deployment.Chain.Current().Brokers[name].Identity)
-	}
-	sealed, err := totp.Seal(seed, keys...)
+	sealed, err := totp.Seal(seed, r.deployment.Chain.Current())
 	r.must(err)
 	r.waitFor("a step with ten seconds left", func() bool { return brokertest.Now()%30 < 20 })
 	step := totp.StepAt(brokertest.Now())

@@ -339,7 +339,7 @@ func TestCommandLineGivesExpectedOutputAndExitCodes(t *testing.T) {
 	if again := runProgram(t, 0, "init", "--name", "b1", "--address", "b1:7443", "--dir", used); again != first {
 		t.Errorf("init says\n%s and then\n%s", first, again)
 	}
-	if !strings.HasPrefix(first, "brokers:\n  b1: {address: \"b1:7443\", identity: \"ssh-ed25519 ") {
+	if !strings.HasPrefix(first, "brokers:\n  b1: {address: \"b1:7443\", identity: \"ssh-mldsa-44 ") {
 		t.Errorf("init says %s", first)
 	}
 	for name, try := range map[string]struct {

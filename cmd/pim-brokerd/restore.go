@@ -14,7 +14,6 @@ import (
 	"strconv"
 
 	"filippo.io/age"
-	"filippo.io/age/agessh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditlog/backup"
@@ -68,11 +67,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 	if err != nil {
 		return none, 0, err
 	}
-	private, _, err := readIdentity(filepath.Join(c.Dir, identityFile))
-	if err != nil {
-		return none, 0, err
-	}
-	key, err := agessh.NewEd25519Identity(private)
+	id, err := readIdentity(filepath.Join(c.Dir, identityFile))
 	if err != nil {
 		return none, 0, err
 	}
@@ -82,7 +77,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 		return none, 0, err
 	}
 	defer file.Close()
-	disk, err := openRestoreFile(file, key)
+	disk, err := openRestoreFile(file, id.unseal)
 	if err != nil {
 		return none, 0, err
 	}
@@ -99,7 +94,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 		return none, 0, err
 	}
 
-	again, err := openRestoreFile(file, key)
+	again, err := openRestoreFile(file, id.unseal)
 	if err != nil {
 		return none, 0, err
 	}

@@ -33,7 +33,7 @@ const joinCodeLife = statement.Day
 // setupFlags are those of pim-brokerd setup.
 type setupFlags struct {
 	address, name, dir, config string
-	caType                     statement.KeyType
+	types                      keyTypes
 	noStart, json              bool
 }
 
@@ -52,7 +52,7 @@ func setupCommand(flags *flag.FlagSet) program.Action {
 	var f setupFlags
 	flags.StringVar(&f.address, "address", "", "the `HOST:PORT` at which users, hosts and other brokers reach this broker")
 	flags.StringVar(&f.name, "name", "", "this broker's `NAME` in the policy (default: the first part of its host name)")
-	flags.Var(&f.caType, "ca-type", "the `TYPE` of a new CA key: ed25519 (the default) or ecdsa")
+	f.types.declare(flags)
 	flags.StringVar(&f.config, "config", "", "use `FILE` instead of "+configFile+"; implies --no-start")
 	flags.StringVar(&f.dir, "dir", "", "keep the keys and data in `DIR`; implies --no-start")
 	flags.BoolVar(&f.noStart, "no-start", false, "do not enable and start pim-brokerd.service")
@@ -228,7 +228,7 @@ func (f setupFlags) invite(c config, name statement.BrokerName) (setupJSON, erro
 			return setupJSON{}, err
 		}
 	}
-	listed, err := prepareKeys(c, name, f.caType)
+	listed, err := prepareKeys(c, name, f.types)
 	if err != nil {
 		return setupJSON{}, err
 	}

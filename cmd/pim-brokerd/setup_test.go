@@ -183,7 +183,7 @@ func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
 	mustSay(t, dave.read(".ssh/config"), "Include")
 	mustSay(t, dave.read("config/pim-ssh/.gitignore"), "recovery-key\n")
 	recovery := strings.Fields(dave.read(userRecovery + ".pub"))[1]
-	mustSay(t, dave.read(userPolicy), "# Stewards sign", recovery, strings.Fields(dave.read(".ssh/id_ed25519.pub"))[1])
+	mustSay(t, dave.read(userPolicy), "# Stewards sign", recovery, strings.Fields(dave.read(".ssh/id_ecdsa.pub"))[1])
 	mustSay(t, dave.mustRun(0, "account", "whoami"), "steward", "operator", "auditor")
 	mustSay(t, dave.mustRun(0, "roles"), "root")
 	mustSay(t, dave.mustRun(0, "cluster", "rules"), fmt.Sprint(event.Rules))

@@ -206,7 +206,7 @@ func TestInterruptedInitCommandResumesWhenRunAgain(t *testing.T) {
 	})
 	mustSay(t, dave.init(broker.Unavailable.ExitCode(), line), "run this command again")
 	b1.mustStillWait()
-	keys := func() string { return dave.read(userRecovery) + dave.read(".ssh/id_ed25519") }
+	keys := func() string { return dave.read(userRecovery) + dave.read(".ssh/id_ecdsa") }
 	firstKeys, firstPolicy := keys(), dave.read(userPolicy)
 
 	line = b1.line()

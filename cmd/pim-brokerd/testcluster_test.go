@@ -119,7 +119,7 @@ func bootstrapTestCluster(t testing.TB, names []statement.BrokerName, dir, build
 	for _, name := range r.names {
 		b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: build,
 			output: &processOutput{}}
-		keys, err := makeKeys(b.dir, name, statement.Ed25519)
+		keys, err := prepareKeys(config{Dir: b.dir}.withDefaults(), name, oldKeys)
 		r.must(err)
 		keys.Address = b.address
 		listed[name] = keys
@@ -275,12 +275,15 @@ func (r *testCluster) follower() statement.BrokerName {
 	return ""
 }
 
+// oldKeys makes keys that every policy version accepts, and that brokers of earlier releases can run with.
+var oldKeys = keyTypes{version: policy.OldestVersion}
+
 // peerClient returns a client for the API between brokers, which authenticates as the named broker.
 func (r *testCluster) peerClient(name statement.BrokerName) *api.Peers {
 	r.t.Helper()
-	private, _, err := readIdentity(filepath.Join(r.brokers[name].dir, identityFile))
+	id, err := readIdentity(filepath.Join(r.brokers[name].dir, identityFile))
 	r.must(err)
-	own, err := api.SelfSigned(rand.Reader, private)
+	own, err := api.SelfSigned(rand.Reader, id.private)
 	r.must(err)
 	calls := api.NewPeers(&own)
 	r.t.Cleanup(calls.Close)

@@ -140,7 +140,8 @@ func (w *waitingBroker) describe() (api.Setup, invitation, error) {
 	invited, errInvited := readInvitation(w.config.Dir)
 	name, errName := readName(w.config.Dir)
 	listed, errKeys := readPublicKeys(w.config)
-	return api.Setup{Name: name, Identity: listed.Identity, CA: listed.CA, Log: listed.Log, Verifier: invited.Verifier, Now: clock()},
+	return api.Setup{Name: name, Identity: listed.Identity, CA: listed.CA, Log: listed.Log, Seal: listed.Seal,
+			Verifier: invited.Verifier, Now: clock()},
 		invited, errors.Join(errInvited, errName, errKeys)
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
@@ -86,8 +85,7 @@ func notifyReady() error {
 
 // secrets are this broker's private keys.
 type secrets struct {
-	identity    statement.Key
-	private     ed25519.PrivateKey // the private identity key, which decrypts TOTP seeds
+	identity    identity
 	certificate tls.Certificate
 	ca          ssh.Signer
 	log         ssh.Signer // signs the audit log's checkpoints
@@ -99,11 +97,11 @@ func readSecrets(c config) (secrets, error) {
 			"chmod 700 %s", c.Dir, c.Dir))
 	}
 
-	private, identity, err := readIdentity(filepath.Join(c.Dir, identityFile))
+	id, err := readIdentity(filepath.Join(c.Dir, identityFile))
 	if err != nil {
 		return secrets{}, err
 	}
-	certificate, err := api.SelfSigned(rand.Reader, private)
+	certificate, err := api.SelfSigned(rand.Reader, id.private)
 	if err != nil {
 		return secrets{}, err
 	}
@@ -112,7 +110,7 @@ func readSecrets(c config) (secrets, error) {
 		return secrets{}, err
 	}
 	log, err := signer.Open(c.Log)
-	return secrets{identity, private, certificate, ca, log}, err
+	return secrets{id, certificate, ca, log}, err
 }
 
 // member is one running broker.
@@ -176,8 +174,9 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	decisions := metrics.NewTimedCluster(node)
 	m.chunks = m.openChunkStore()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
-		Seeds: m.secrets.private, AuditLog: publisher.Read, OwnAuditLog: publisher.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
-		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
+		Identity: m.secrets.identity.public, Seal: m.secrets.identity.unseal,
+		AuditLog: publisher.Read, OwnAuditLog: publisher.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
+		FormerSeals: m.formerSeals(), History: oversight.history.History,
 		Deliveries: oversight.notifier.Deliveries, Chunks: m.chunks, Published: published,
 		Mailboxes: mailbox.Open(filepath.Join(m.config.Dir, "mailboxes"))})
 	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
@@ -249,7 +248,7 @@ func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*c
 	listed := chain.Current().Brokers[m.name]
 	ca, _ := statement.KeyOf(m.secrets.ca.PublicKey())
 	log, _ := statement.KeyOf(m.secrets.log.PublicKey())
-	if listed.Identity != m.secrets.identity || listed.CA != ca || listed.Log != log {
+	if listed.Identity != m.secrets.identity.public || listed.Seal != m.secrets.identity.seal || listed.CA != ca || listed.Log != log {
 		m.log.Error("this broker's keys do not match the ones in the policy", "broker", m.name, "hint",
 			"a steward must sign a policy with the lines that pim-brokerd init prints")
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -44,7 +43,7 @@ var checkCommand = program.Command{
 	},
 }
 
-const keyTypeUsage = "the `TYPE` of the host's identity key: ed25519 (the default) or ecdsa"
+const keyTypeUsage = "the `TYPE` of the host's identity key: ecdsa (the default from policy version 9) or ed25519"
 
 var enrolCommand = program.Command{
 	Name: "enrol", Aliases: []string{"enroll"},
@@ -63,14 +62,15 @@ systemctl enable --now pim-hostd.socket pim-hostd.service
 # Renew the token of a pool host now
 pim-hostd enrol --pool --renew`,
 	Setup: func(flags *flag.FlagSet) program.Action {
-		keyType := flags.String("key-type", "", keyTypeUsage)
+		var keyType statement.KeyType
+		flags.Var(&keyType, "key-type", keyTypeUsage)
 		pool := flags.Bool("pool", false, "enrol in the pool that host.yaml names, and enforce grants")
 		renew := flags.Bool("renew", false, "with --pool: renew the token even if it is not due")
 		return func(ctx context.Context, args []string) error {
 			switch {
 			case *pool && len(args) > 0:
 				return program.Usagef("--pool cannot be used with a token file")
-			case *pool && *keyType != "":
+			case *pool && keyType != "":
 				return program.Usagef("--pool cannot be used with --key-type; set key_type under pool in host.yaml")
 			case len(args) > 0 && invite.IsJoinCode(args[0]):
 				return program.Usagef("enrol takes a token file; for a join code, run: pim-hostd join CODE")
@@ -81,11 +81,7 @@ pim-hostd enrol --pool --renew`,
 			case len(args) == 0:
 				return program.Usagef("enrol requires TOKENFILE or --pool")
 			}
-			var parsed statement.KeyType
-			if err := parsed.Set(cmp.Or(*keyType, "ed25519")); err != nil {
-				return err
-			}
-			return enrol(args[0], parsed)
+			return enrol(args[0], keyType)
 		}
 	},
 }

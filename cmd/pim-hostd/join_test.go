@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"crypto/ed25519"
 	"crypto/tls"
 	"net/http"
 	"net/http/httptest"
@@ -63,7 +64,7 @@ func (h *testHost) newJoinCode(kind invite.Kind) invite.Line {
 // enrolWithNewJoinCode puts the host in the state that join leaves after saving the token, and returns the join code.
 func (h *testHost) enrolWithNewJoinCode() invite.Line {
 	line := h.newJoinCode(invite.Host)
-	key := line.NewTokenKey()
+	key := ed25519.NewKeyFromSeed(line.NewTokenSeed())
 	token := h.token("db1", func(t *statement.HostToken) { t.Key, _ = storage.PublicKey(key) })
 	token.Secret = key
 	h.must(h.enrol(token))
@@ -74,7 +75,8 @@ func (h *testHost) enrolWithNewJoinCode() invite.Line {
 func (h *testHost) addPoolJoinCode() invite.Line {
 	line := h.newJoinCode(invite.Pool)
 	h.revise(func(doc *policy.Document) {
-		h.PoolKey = line.ProvisioningKey()
+		key, _ := line.ProvisioningKey(&policy.Document{})
+		h.PoolKey = key.(ed25519.PrivateKey)
 		h.AddTo(doc)
 	})
 	line.Pin = h.Chain.Ref().Hash

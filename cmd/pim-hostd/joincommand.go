@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -38,7 +37,8 @@ var joinCommand = program.Command{
 		var asJSON bool
 		enforces := flags.Bool("enforce", false, "require grants at once, instead of observing first")
 		replaces := flags.Bool("replace", false, "replace this machine's enrolment, as on a clone")
-		keyTypeName := flags.String("key-type", "", keyTypeUsage)
+		var keyType statement.KeyType
+		flags.Var(&keyType, "key-type", keyTypeUsage)
 		yes := flags.Bool("yes", false, yesUsage)
 		formatFlags(flags, &asJSON)
 		return func(ctx context.Context, args []string) error {
@@ -47,8 +47,7 @@ var joinCommand = program.Command{
 			if err == nil {
 				err = line.Check(invite.Host, 0)
 			}
-			var keyType statement.KeyType
-			if err := cmp.Or(err, keyType.Set(cmp.Or(*keyTypeName, "ed25519"))); err != nil {
+			if err != nil {
 				return err
 			}
 

@@ -78,8 +78,8 @@ func configWith(path string, old []byte, in join.Invitation, keyType statement.K
 	switch {
 	case c.Pool == nil && in.Pool != "":
 		added += fmt.Sprintf("pool:\n  name: %q\n  chain: %s\n  key: %s\n", in.Pool, poolChainFile, poolKeyFile)
-		if keyType == statement.ECDSA {
-			added += "  key_type: ecdsa\n"
+		if keyType != "" {
+			added += "  key_type: " + keyType.Flag() + "\n"
 		}
 	case c.Pool != nil && (c.Pool.Name != in.Pool || c.Pool.Chain != poolChainFile || c.Pool.Key != poolKeyFile):
 		return "", fmt.Errorf("%s has a pool section that does not match this join code: remove it, then repeat this command", path)

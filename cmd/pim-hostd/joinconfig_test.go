@@ -45,7 +45,7 @@ func TestJoinOnlyAppendsToHostYAML(t *testing.T) {
 			t.Errorf("%q: got %q, %v", c.old, got, err)
 		}
 	}
-	if got, err := configWith("host.yaml", nil, pool, statement.ECDSA, ""); got != newConfig+section+"  key_type: ecdsa\n" {
+	if got, err := configWith("host.yaml", nil, pool, statement.P384, ""); got != newConfig+section+"  key_type: ecdsa\n" {
 		t.Errorf("with ECDSA: got %q, %v", got, err)
 	}
 }

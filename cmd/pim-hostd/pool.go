@@ -71,7 +71,10 @@ func (w *poolYAML) settings() (*pool.Settings, error) {
 			return nil, fmt.Errorf("address: %w", err)
 		}
 	}
-	return s, s.KeyType.Set(cmp.Or(w.KeyType, "ed25519"))
+	if w.KeyType == "" {
+		return s, nil
+	}
+	return s, s.KeyType.Set(w.KeyType)
 }
 
 // enrolInPool enrols this machine in the pool that host.yaml names, and turns enforcement on the first time.

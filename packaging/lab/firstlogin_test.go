@@ -82,7 +82,7 @@ func (d *newDeployment) addSecondUser(t *testing.T) {
 // unlockNewKey removes the passphrase from the key that pim-ssh login created, and adds the key to the ssh-agent.
 func (s fullLab) unlockNewKey(t *testing.T, user string) {
 	t.Helper()
-	s.As(t, user, "sh", "-ec", "ssh-keygen -p -P '"+typedPassphrase+"' -N '' -f ~/.ssh/id_ed25519; ssh-add").Want(t, 0)
+	s.As(t, user, "sh", "-ec", "ssh-keygen -p -P '"+typedPassphrase+"' -N '' -f ~/.ssh/id_ecdsa; ssh-add").Want(t, 0)
 }
 
 // installPackages installs on each machine the packages for its role: broker, host or workstation.

@@ -5,7 +5,8 @@ package lab
 import (
 	"bytes"
 	"context"
-	"crypto/ed25519"
+	"crypto"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,7 +19,6 @@ import (
 	"testing"
 
 	"filippo.io/age"
-	"filippo.io/age/agessh"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
@@ -39,7 +39,7 @@ type stolenBroker struct {
 	grant        string
 	login, other statement.RecordingID // two recordings: a terminal session with many chunks, and a single command
 	disk         string
-	keys         map[string]ed25519.PrivateKey // the broker's private keys, by file name
+	keys         map[string]crypto.Signer // the broker's private keys, by file name
 	recipient    policy.Recipient
 	front        *forger.Front
 }
@@ -71,15 +71,15 @@ func TestRecordingsTamperedByBrokerFailVerification(t *testing.T) {
 
 func (s *stolenBroker) steal(t *testing.T) {
 	s.disk = filepath.Join(s.Tree(t, "b1"), "var/lib/pim-ssh/broker")
-	s.keys = map[string]ed25519.PrivateKey{}
+	s.keys = map[string]crypto.Signer{}
 	for _, name := range []string{"identity", "log", "ca"} {
-		key, err := ssh.ParseRawPrivateKey(read(t, filepath.Join(s.disk, name)))
+		key, err := statement.ParsePrivateKey(read(t, filepath.Join(s.disk, name)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.keys[name] = *key.(*ed25519.PrivateKey)
+		s.keys[name] = key
 	}
-	s.recipient = policy.Recipient(regexp.MustCompile(`age1\w+`).Find(s.Get(t, "desk", "/home/dave/policy.yaml")))
+	s.recipient = policy.Recipient(regexp.MustCompile(`age1\w+`).Find(s.Get(t, "desk", "/home/frank/recordings.key")))
 	s.front = &forger.Front{LogKey: s.signer(t, "log")}
 	for id, chunks := range s.chunks(t) {
 		s.front.Deployment = headerOf(t, chunks[0]).Deployment
@@ -177,17 +177,14 @@ func (s *stolenBroker) events(t *testing.T) (all []events.Event) {
 
 func (s *stolenBroker) readsNothing(t *testing.T) {
 	s.eachFile(t, ".", func(path string, data []byte) {
-		if bytes.Contains(data, []byte("secret-")) || bytes.Contains(data, []byte("AGE-SECRET-KEY")) {
+		if bytes.Contains(data, []byte("secret-")) || (bytes.Contains(data, []byte("AGE-SECRET-KEY")) && filepath.Base(path) != "identity") {
 			t.Errorf("%s has a secret in plain text", path)
 		}
 	})
-	var stolen []age.Identity
-	for _, key := range s.keys {
-		identity, err := agessh.NewEd25519Identity(key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		stolen = append(stolen, identity)
+	_, seal := pem.Decode(read(t, filepath.Join(s.disk, "identity")))
+	stolen, err := age.ParseIdentities(bytes.NewReader(seal))
+	if err != nil {
+		t.Fatal(err)
 	}
 	franks, err := age.ParseIdentities(bytes.NewReader(s.Get(t, "desk", "/home/frank/recordings.key")))
 	if err != nil {

@@ -85,7 +85,7 @@ var (
 	shellPrompt = regexp.MustCompile(`^[a-z]+@[a-z0-9…]+:\S+[#$]$`)
 	// policyLine matches a broker's or custodian's entry in the policy. The first broker's entry, from pim-ssh init,
 	// spans several lines.
-	policyLine = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?:(?: (?:\{address|"ssh-)[^\r\n]*|(?:\n    [a-z]+: .*){4})`)
+	policyLine = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?:(?: (?:\{address|"ssh-|"ecdsa-)[^\r\n]*|(?:\n    [a-z]+: .*){4,5})`)
 )
 
 // follow types all commands of a section. Each gets a new shell, so a cd or an export is repeated for the later

@@ -157,7 +157,7 @@ func (s fullLab) recordedSudoInAnotherGrantsLogin(t *testing.T) {
 	login := s.grant(t, "alice", "shell@web1", "10m", "bob")
 	id := s.grantRecorded(t, "web1", "20m")
 	// Plain ssh would offer alice's own key first, which needs no grant.
-	got := s.As(t, "alice", "ssh", "-oBatchMode=yes", "-oPubkeyAcceptedAlgorithms=ssh-ed25519-cert-v01@openssh.com", "alice@web1",
+	got := s.As(t, "alice", "ssh", "-oBatchMode=yes", "-oPubkeyAcceptedAlgorithms=ecdsa-sha2-nistp384-cert-v01@openssh.com", "alice@web1",
 		`echo 'echo inner-$((6*7)); cat /proc/self/cgroup' | sudo -n -i`).Want(t, 0)
 	if !strings.Contains(got.Out, "/pim-"+login) {
 		t.Errorf("the run is not in the unit of %s:\n%s", login, got.Out)

@@ -25,7 +25,7 @@ func (s team) loseLaptop(t *testing.T, follow func()) {
 	s.As(t, "dave", "rm", "-r", ".ssh").Want(t, 0)
 
 	follow()
-	s.As(t, "dave", "ssh-keygen", "-p", "-P", typedPassphrase, "-N", "", "-f", ".ssh/id_ed25519").Want(t, 0)
+	s.As(t, "dave", "ssh-keygen", "-p", "-P", typedPassphrase, "-N", "", "-f", ".ssh/id_ecdsa").Want(t, 0)
 	colleagues := []string{"alice", "carol", "erin"}
 	for _, user := range colleagues {
 		s.pim(t, user, "status").Want(t, 0)

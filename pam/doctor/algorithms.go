@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
@@ -21,24 +23,36 @@ type refusal struct {
 	partial   bool // some grants can still log in
 }
 
-// seeFIPS is the suggested fix for an sshd that does not accept Ed25519.
-const seeFIPS = "allow that algorithm in sshd's configuration; if FIPS mode forbids it, see FIPS in the manual"
+// otherCAType is the suggested fix for an sshd that refuses the type of a CA, and with it that of grants' keys.
+func otherCAType(refused statement.KeyType) string {
+	other := statement.Ed25519
+	if refused == other {
+		other = statement.P384
+	}
+	return "allow that algorithm in sshd's configuration; or give each broker a new CA key with --ca-type " + other.Flag() +
+		`: see "New CA key" in the runbooks`
+}
 
 // accepts reports whether an sshd setting that lists algorithms, such as CASignatureAlgorithms, allows the key. RSA is
 // a special case: the key type is "ssh-rsa", but the algorithms are named rsa-sha2-256 and rsa-sha2-512.
 func accepts(have sshd.Settings, keyword string, key statement.Key) bool {
-	return slices.ContainsFunc(strings.Split(have.Get(keyword), ","), func(algorithm string) bool {
-		return algorithm == key.Type() || (key.Type() == "ssh-rsa" && (algorithm == "rsa-sha2-256" || algorithm == "rsa-sha2-512"))
-	})
+	if key.Type() == ssh.KeyAlgoRSA && (allows(have, keyword, ssh.KeyAlgoRSASHA256) || allows(have, keyword, ssh.KeyAlgoRSASHA512)) {
+		return true
+	}
+	return allows(have, keyword, key.Type())
+}
+
+func allows(have sshd.Settings, keyword, algorithm string) bool {
+	return slices.Contains(strings.Split(have.Get(keyword), ","), algorithm)
 }
 
 // refusalOfAlgorithms returns a refusal if sshd does not accept the algorithm of grants' certificates or of a CA.
 func (p checker) refusalOfAlgorithms(have sshd.Settings) refusal {
 	certificate := p.GrantKeys.CertificateAlgorithm()
-	if !slices.Contains(strings.Split(have.Get("PubkeyAcceptedAlgorithms"), ","), certificate) {
+	if !allows(have, "PubkeyAcceptedAlgorithms", certificate) {
 		return refusal{why: "sshd's PubkeyAcceptedAlgorithms does not include " + certificate + ", which grants' " +
 			"certificates use",
-			next: seeFIPS}
+			next: otherCAType(p.GrantKeys)}
 	}
 	refused := lists.Drop(p.CAs,
 		func(ca statement.Key) bool { return accepts(have, "CASignatureAlgorithms", ca) })
@@ -46,7 +60,7 @@ func (p checker) refusalOfAlgorithms(have sshd.Settings) refusal {
 		return refusal{}
 	}
 	return refusal{fmt.Sprintf("sshd's CASignatureAlgorithms does not include %s, which the CA %s uses", refused[0].Type(),
-		refused[0].Fingerprint()), seeFIPS, len(refused) < len(p.CAs)}
+		refused[0].Fingerprint()), otherCAType(statement.KeyType(refused[0].Type())), len(refused) < len(p.CAs)}
 }
 
 // checkHostKeys checks that sshd offers one of the host keys that the agent reports. Users' clients and break-glass kits
@@ -63,12 +77,28 @@ func checkHostKeys(ctx context.Context, p HostState) []Finding {
 		found := finding.CannotRead("/etc/ssh", err)
 		found[0].Withholds = finding.Parts(finding.Commands) // the checks of logins and sudo do not need the keys
 		return found
-	case slices.ContainsFunc(keys, func(key statement.Key) bool { return accepts(have, "HostKeyAlgorithms", key) }):
+	case slices.ContainsFunc(keys, func(key statement.Key) bool {
+		return p.Chain.Current().AcceptsTypeOf(key) && accepts(have, "HostKeyAlgorithms", key)
+	}):
 		return nil
 	}
 	return []Finding{finding.New(finding.SSHDHostKeys, "sshd",
-		"users and custodians cannot verify this host, because sshd offers no Ed25519, ECDSA P-256 or RSA host key",
-		"ssh-keygen -t ecdsa -b 256 -N '' -f /etc/ssh/ssh_host_p256_key; add it to HostKey and HostKeyAlgorithms; then reload sshd")}
+		"users and custodians cannot verify this host, because sshd offers no host key of a type that the policy's version accepts",
+		"ssh-keygen -t rsa -b 3072 -N '' -f /etc/ssh/ssh_host_rsa3072_key; add it to HostKey, and rsa-sha2-512 to HostKeyAlgorithms; then reload sshd")}
+}
+
+// checkP384 warns if grants would stop working here once the policy lists a P-384 CA. Stewards then cannot sign one.
+func checkP384(ctx context.Context, p HostState) []Finding {
+	if p.Unread != nil || p.Chain.Current().GrantKeyType() == statement.P384 {
+		return nil
+	}
+	have, err := sshd.Server{SSH: p.Platform.SSH}.Settings(ctx, "root", sshd.Local())
+	if err != nil || (allows(have, "CASignatureAlgorithms", string(statement.P384)) &&
+		allows(have, "PubkeyAcceptedAlgorithms", statement.P384.CertificateAlgorithm())) {
+		return nil // the Findings function reports the error
+	}
+	return []Finding{finding.New(finding.SSHDRefusesP384, "sshd", "sshd refuses P-384, so the brokers' CAs must stay on a 256-bit curve",
+		"add "+string(statement.P384)+" to CASignatureAlgorithms, and "+statement.P384.CertificateAlgorithm()+" to PubkeyAcceptedAlgorithms")}
 }
 
 // inFIPSMode reports whether the kernel was started with fips=1.
@@ -94,6 +124,6 @@ func (p checker) checkCustodianAlgorithms(have sshd.Settings, fips bool) error {
 	if len(refused) == 0 {
 		return nil
 	}
-	return fmt.Errorf("PubkeyAcceptedAlgorithms or FIPS mode refuses the keys of %s; under FIPS, replace them: pim-ssh breakglass keygen NAME --key-type ecdsa",
+	return fmt.Errorf("PubkeyAcceptedAlgorithms or FIPS mode refuses the keys of %s; under FIPS, replace them: pim-ssh breakglass keygen NAME",
 		strings.Join(refused, ", "))
 }

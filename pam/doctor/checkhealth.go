@@ -22,7 +22,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
 		checkConnections, checkLoginsUnlessSkipped,
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool,
-		checkSpecialFiles, checkOwnAddresses, CheckModule} {
+		checkSpecialFiles, checkOwnAddresses, checkP384, CheckModule} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
 	// Run checkRecording here only in observe mode. On an enforcing host it is part of CheckEnforcement, because the

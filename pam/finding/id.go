@@ -112,6 +112,7 @@ const (
 	SSHDOverruled         ID = "sshd_overruled"
 	SSHDPenalties         ID = "sshd_penalties"
 	SSHDPort              ID = "sshd_port"
+	SSHDRefusesP384       ID = "sshd_refuses_p384"
 	SSHDRefuses           ID = "sshd_refuses"
 	SSHDSpecialFile       ID = "sshd_special_file"
 	SSHDUnread            ID = "sshd_unread"

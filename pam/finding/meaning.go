@@ -93,7 +93,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		SSHDNotIncluded, SSHDOfAnotherMake, SudoersAfterOurs, SudoersLastLine:
 		return OtherWay, ""
 
-	case CloudAgent:
+	case CloudAgent, SSHDRefusesP384:
 		return Warning, ""
 	case CommandsRefused:
 		return Warning, Commands

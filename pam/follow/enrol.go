@@ -58,6 +58,7 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 	}
 
 	f.log.Info("enrolled", "host", e.Host.Name)
+	keys, _ = e.Chain.Current().HostKeysToReport(keys) // Sign has returned this error
 	f.saveHostKeys(reportedKeys{keys, f.ledger.Snapshot().Epoch.Epoch})
 	return f.agentDir.PutTime(storage.EnrolledFile, f.clock.Now())
 }

@@ -43,6 +43,9 @@ func (f *Follower) reportNewHostKeys(ctx context.Context) {
 	}
 
 	keys, err := f.config.HostKeys(ctx)
+	if err == nil {
+		keys, err = f.ledger.Chain().Current().HostKeysToReport(keys)
+	}
 	if err != nil {
 		if ctx.Err() == nil && !f.throttle.Recently("host keys\x00"+err.Error(), clock.LogPause) {
 			f.log.Error("cannot read sshd's host keys; clients keep those that were last reported", "error", err)

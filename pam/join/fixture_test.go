@@ -102,11 +102,11 @@ func (s *site) newJoinCode(kind invite.Kind) invite.Line {
 // letter returns an encoded invite.HostLetter for a join code. Its enrolment token is signed with signer, which need
 // not be a valid key.
 func (s *site) letter(line invite.Line, name statement.HostName, signer ssh.Signer) []byte {
-	key := line.NewTokenKey()
+	seed := line.NewTokenSeed()
 	token := s.HostTokenBy("dave", signer, name, map[string]string{"tier": "db"}, func(t *statement.HostToken) {
-		t.Key, _ = storage.PublicKey(key)
+		_, t.Key, _ = s.Chain.Current().KeyType().FromSeed(seed)
 	}).Token
-	letter, err := invite.HostLetter{Key: key, Token: token}.Encode()
+	letter, err := invite.HostLetter{Seed: seed, Token: token}.Encode()
 	s.must(err)
 	return letter
 }

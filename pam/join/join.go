@@ -100,10 +100,10 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 
 func isEnrolledWith(held storage.Enrolment, line invite.Line) bool {
 	if line.Kind == invite.Host {
-		return line.IsTokenKey(held.Secret)
+		return line.IsTokenSeed(held.Secret)
 	}
-	key, err := storage.PublicKey(line.ProvisioningKey())
-	return err == nil && held.TokenSigner == key
+	_, key := line.ProvisioningKey(held.Chain.Current())
+	return held.TokenSigner == key
 }
 
 func (m *Machine) resume(held storage.Enrolment, line invite.Line) (Invitation, error) {
@@ -231,7 +231,7 @@ func (m *Machine) claim(ctx context.Context, client *link.Client, line invite.Li
 // save stores the enrolment token. It also writes UnknownHostFile, which stays until the brokers accept the token. If
 // they never do, that file lets root try again with another join code.
 func (m *Machine) save(in Invitation) error {
-	data, err := tokenfile.File{Chain: in.Chain.Export(), Token: in.letter.Token, Secret: in.letter.Key.Seed()}.Encode()
+	data, err := tokenfile.File{Chain: in.Chain.Export(), Token: in.letter.Token, Secret: in.letter.Seed}.Encode()
 	if err != nil {
 		return err
 	}

@@ -293,7 +293,7 @@ func TestJoinSucceedsIfTheBrokerForgetsTheCodeAfterSendingTheToken(t *testing.T)
 // poolJoinCode creates a join code for the pool app, as pim-ssh host add --pool app does.
 func (s *site) poolJoinCode() invite.Line {
 	line := s.newJoinCode(invite.Pool)
-	key, _ := storage.PublicKey(line.ProvisioningKey())
+	_, key := line.ProvisioningKey(s.Chain.Current())
 	s.setPoolKeys(append([]statement.Key{key}, s.Chain.Current().Pools["app"].Keys...)...)
 	line.Pin = s.Chain.Ref().Hash
 	return line
@@ -361,7 +361,7 @@ func TestOnePoolJoinCodeEnrolsManyMachines(t *testing.T) {
 		t.Error("the host has not taken the new key")
 	}
 
-	key, _ := storage.PublicKey(newer.ProvisioningKey())
+	_, key := newer.ProvisioningKey(s.Chain.Current())
 	s.setPoolKeys(key)
 	for i, revision := range s.Chain.Proofs() { // as the agent does
 		s.must(one.AgentDir.PutJSON(revision, storage.PolicyDir, storage.PolicyName(uint64(i+1))))

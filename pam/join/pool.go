@@ -66,7 +66,8 @@ func (in Invitation) PoolFiles() (chain, key []byte, err error) {
 		}
 		chain = append(append(chain, line...), '\n')
 	}
-	block, err := ssh.MarshalPrivateKey(in.Line.ProvisioningKey(), "pool "+string(in.Pool))
+	private, _ := in.Line.ProvisioningKey(in.Chain.Current())
+	block, err := ssh.MarshalPrivateKey(private, "pool "+string(in.Pool))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -168,7 +168,7 @@ FILE *pim_open_list(const char *path)
 static bool lists_either(const char *path, const struct key *a, const struct key *b)
 {
 	FILE *list = pim_open_list(path);
-	char line[4096]; /* the longest key has 1600 bytes */
+	char line[4096]; /* the longest key has 1848 bytes */
 	bool found = false;
 
 	while (list && !found && fgets(line, sizeof line, list)) {

@@ -3,7 +3,6 @@ package pool
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io"
@@ -221,7 +220,8 @@ func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain polic
 	}
 
 	held.Token = file.Token
-	held.Secret = ed25519.NewKeyFromSeed(file.Secret)
+	held.Secret = file.Secret
+	held.Chain = chain
 	if err := m.submit(ctx, held, chain); err != nil {
 		return err
 	}

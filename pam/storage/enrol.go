@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -32,7 +33,7 @@ func (s *AgentDir) Enrol(data []byte, machineID statement.Hash, keyType statemen
 				token.Expires, token.Name)
 	}
 
-	enrolment.Identity, _, err = keyType.NewKey(random)
+	enrolment.Identity, _, err = policy.KeyTypeIn(enrolment.Chain.Current().V, keyType).NewKey(random)
 	if err != nil {
 		return broker.Host{}, fmt.Errorf("identity key: %w", err)
 	}

@@ -5,7 +5,6 @@ package storage
 import (
 	"bytes"
 	"crypto/rand"
-	"encoding/base64"
 	"encoding/json/v2"
 	"io"
 	"log/slog"
@@ -60,9 +59,9 @@ func TestEnrolRefusesInvalidExpiredOrForeignTokens(t *testing.T) {
 		"a token of a policy it does not hold": token("dave", func(b *statement.HostToken) { b.Policy.Revision = 2 }),
 		"no chain":                             func(f *TokenFile) { f.Chain = nil },
 		"another secret": func(f *TokenFile) {
-			f.Secret = base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{7}, 32))
+			f.Secret = bytes.Repeat([]byte{7}, 32)
 		},
-		"a short secret": func(f *TokenFile) { f.Secret = "AAAA" },
+		"a short secret": func(f *TokenFile) { f.Secret = f.Secret[:3] },
 		"a request in place of the token": func(f *TokenFile) {
 			f.Token = d.SignRequest("dave", "db-admin", "db1", 60, brokertest.Key(t), nil)
 		},
@@ -110,7 +109,7 @@ func TestEnrolSaysWhatIsWrongWithATokenFile(t *testing.T) {
 	for want, data := range map[string][]byte{
 		"after top-level value":     append(d.HostToken("db1", nil), '{'),
 		"not signed by an operator": d.HostTokenBy("bob", d.Keys["bob"], "db1", nil, nil).File(t),
-		"not an ed25519 seed":       edited(func(f *TokenFile) { f.Secret = strings.Repeat("A", 43) + "=!" }),
+		"does not match the token":  edited(func(f *TokenFile) { f.Secret = nil }),
 		notFirst.Error():            edited(func(f *TokenFile) { f.Chain[0] = unsigned }),
 		notSigned.Error():           edited(func(f *TokenFile) { f.Chain = append(f.Chain, unsigned) }),
 	} {

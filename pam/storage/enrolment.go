@@ -2,8 +2,6 @@ package storage
 
 import (
 	"crypto"
-	"crypto/ed25519"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,7 +17,7 @@ import (
 type TokenFile struct {
 	Chain  []statement.Proof `json:"chain"`  // all policy revisions, starting with the first
 	Token  statement.Proof   `json:"token"`  // the operator's signed host token
-	Secret string            `json:"secret"` // the one-time ed25519 private key, as a base64 seed; Token contains the public key
+	Secret []byte            `json:"secret"` // the seed of the one-time key; Token contains the public key
 }
 
 // Enrolment is a verified token file together with the host's own identity.
@@ -30,7 +28,7 @@ type Enrolment struct {
 	Token       statement.Proof
 	TokenBody   statement.HostToken // the decoded content of Token
 	TokenSigner statement.Key
-	Secret      ed25519.PrivateKey
+	Secret      []byte
 	Chain       policy.Chain
 
 	history policy.Chain        // like Chain, but including the revisions that the agent has saved since
@@ -59,13 +57,7 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 	}
 	token := verified.Body()
 
-	seed, err := base64.StdEncoding.Strict().DecodeString(file.Secret)
-	if err != nil || len(seed) != ed25519.SeedSize {
-		return fail(errors.New("its secret is not an ed25519 seed in base64"))
-	}
-	secret := ed25519.NewKeyFromSeed(seed)
-	key, err := PublicKey(secret)
-	if err != nil || key != token.Key {
+	if _, err := token.Key.SignerFromSeed(file.Secret); err != nil {
 		return fail(errors.New("its secret does not match the token"))
 	}
 
@@ -79,7 +71,7 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 		Token:       file.Token,
 		TokenBody:   token,
 		TokenSigner: verified.Signer(),
-		Secret:      secret,
+		Secret:      file.Secret,
 		Chain:       chain,
 	}, nil
 }
@@ -94,8 +86,7 @@ type savedEnrolment struct {
 
 // putEnrolment saves an enrolment and its policy.
 func (s *AgentDir) putEnrolment(e Enrolment) error {
-	secret := base64.StdEncoding.EncodeToString(e.Secret.Seed())
-	file := savedEnrolment{Token: e.Token, Secret: secret}
+	file := savedEnrolment{Token: e.Token, Secret: e.Secret}
 	if e.Chain.IsLong() {
 		file.Policy = e.Chain.Ref()
 		if err := s.Put(policy.Save(e.Chain), enrolledHistory); err != nil {

@@ -1,9 +1,9 @@
 package storage
 
 import (
+	"cmp"
 	"crypto"
 	"encoding/pem"
-	"errors"
 	"fmt"
 
 	"golang.org/x/crypto/ssh"
@@ -41,10 +41,12 @@ func PublicKey(private crypto.Signer) (statement.Key, error) {
 
 // Sign returns this host's enrolment message, signed with the token's secret and the identity key.
 func (e Enrolment) Sign(head statement.Head, machineID statement.Hash, hostKeys []statement.Key) (statement.Proof, error) {
+	token, _, tokenErr := statement.OpenAs[statement.HostToken](e.Token)
+	secret, secretErr := token.Key.SignerFromSeed(e.Secret)
 	public, publicErr := PublicKey(e.Identity)
-	secret, secretErr := ssh.NewSignerFromKey(e.Secret)
 	identity, identityErr := ssh.NewSignerFromKey(e.Identity)
-	if err := errors.Join(publicErr, secretErr, identityErr); err != nil {
+	hostKeys, keysErr := e.Chain.Current().HostKeysToReport(hostKeys)
+	if err := cmp.Or(tokenErr, secretErr, publicErr, identityErr, keysErr); err != nil {
 		return statement.Proof{}, err
 	}
 	return statement.Sign(statement.Enrolment{Head: head, Token: e.Token, MachineID: machineID, Identity: public,

@@ -70,7 +70,7 @@ func connectWith(t *testing.T, keyType statement.KeyType, rightKey bool, handler
 }
 
 func TestBrokerCallsShareOneConnectionAuthenticatedByTheHostsKey(t *testing.T) {
-	for _, keyType := range []statement.KeyType{statement.Ed25519, statement.ECDSA} {
+	for _, keyType := range []statement.KeyType{statement.Ed25519, statement.P256, statement.P384} {
 		t.Run(string(keyType), func(t *testing.T) { submitTwice(t, keyType) })
 	}
 }

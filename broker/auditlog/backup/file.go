@@ -241,20 +241,3 @@ func damaged(err error) error {
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, err)
 }
-
-// ParseKeys reads the public keys to encrypt to. Both kinds that age-keygen makes begin with age1.
-func ParseKeys(texts []string) ([]age.Recipient, error) {
-	var keys []age.Recipient
-	for _, text := range texts {
-		//lint:ignore SA1019 Users have X25519 backup keys.
-		found, err := age.ParseRecipients(strings.NewReader(text + "\n"))
-		if strings.HasPrefix(strings.ToUpper(text), "AGE-SECRET-KEY") {
-			return nil, errors.New("this is a secret key: use its public key instead, which age-keygen -y prints")
-		}
-		if err != nil || len(found) != 1 {
-			return nil, fmt.Errorf("invalid key %.80q: expected a public key from age-keygen, age1…", text)
-		}
-		keys = append(keys, found[0])
-	}
-	return keys, nil
-}

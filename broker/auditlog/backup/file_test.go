@@ -8,7 +8,6 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 
 	"filippo.io/age"
@@ -189,20 +188,5 @@ func TestDecryptedBackupHasDocumentedByteLayout(t *testing.T) {
 	}
 	if !bytes.Equal(inside.Bytes(), want) {
 		t.Error("the inside is laid out in another way")
-	}
-}
-
-func TestParseKeysAcceptsOnlyValidPublicKeysForEncryptingBackups(t *testing.T) {
-	good := newKey(t).Recipient().String()
-	if keys, err := ParseKeys([]string{good, good}); err != nil || len(keys) != 2 {
-		t.Errorf("%d keys, %v", len(keys), err)
-	}
-	for name, text := range map[string]string{
-		"nothing": "", "a secret half": newKey(t).String(), "a comment": "# " + good, "two in one": good + "\n" + good,
-		"a typing error": strings.Replace(good, "1", "2", 1), "an ssh key": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ",
-	} {
-		if keys, err := ParseKeys([]string{text}); err == nil {
-			t.Errorf("%s: taken as %v", name, keys)
-		}
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"filippo.io/age"
 
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
@@ -284,7 +284,7 @@ func (r *reader) remarkOnLocked() {
 		r.locked = Remark{}
 		l.Recipients = r.access.recipients(r.rec)
 		r.remark(l.withText(Unreadable, "%s (%s) %s encrypted for other keys: the recipients at that time were %s", pieces,
-			period(l.From, l.Until), are, strings.Join(l.Recipients, ", ")))
+			period(l.From, l.Until), are, agekey.Short(l.Recipients...)))
 	}
 }
 

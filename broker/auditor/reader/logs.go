@@ -131,13 +131,19 @@ func OpenCopy(ctx context.Context, config Config, name string, files fs.FS) (*Lo
 
 // readCheckpoint reads the log's newest checkpoint into r.Signed. It returns an error only if the checkpoint cannot be
 // read. If the checkpoint lacks a valid signature from the named broker, it sets r.Err instead.
+//
+// The name is "" for a stored copy, which a former log key may have signed. A running broker must use its current key.
 func (r *Log) readCheckpoint(chain policy.Chain, name statement.BrokerName) error {
 	text, err := r.Source(logtree.PathCheckpoint)
 	if err != nil {
 		return err
 	}
-	r.Signed, r.Err = verifylog.OpenCheckpoint(chain, text)
-	if r.Err == nil && name != "" && r.Signed.Broker != name {
+	if name == "" {
+		r.Signed, r.Err = verifylog.OpenCheckpoint(chain, text)
+		return nil
+	}
+	r.Signed, r.Err = logtree.Open(text, chain.Deployment(), chain.Current().LogKeys())
+	if r.Err == nil && r.Signed.Broker != name {
 		r.Err = fmt.Errorf("broker %s serves a checkpoint that broker %s signed", name, r.Signed.Broker)
 	}
 	return nil

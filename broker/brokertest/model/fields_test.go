@@ -28,6 +28,7 @@ var harmless = map[string]string{
 	"policy.brokers.address":              "the model lets anybody speak as a broker",
 	"policy.brokers.identity":             "the model lets anybody speak as a broker",
 	"policy.brokers.log":                  "it verifies the audit log, on which no grant depends",
+	"policy.brokers.seal":                 "only brokers check the TOTP secrets that it protects",
 	"policy.issuers.ca":                   "it secures the fetch of a provider's keys, which the model is given",
 	"policy.issuers.client_secret":        "only pim-ssh login uses it",
 	"policy.issuers.scopes":               "only pim-ssh login uses it",

@@ -22,7 +22,6 @@ import (
 func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
 	l := &linter{doc: doc, warnings: Risks(doc, now)}
 	l.logins()
-	l.mixedCAs()
 	return l.warnings
 }
 
@@ -94,20 +93,6 @@ func (l *linter) stewards() {
 	case stewards.Threshold == len(stewards.People):
 		l.warn(path, "requires every steward: if one leaves or loses their key, the others cannot change the policy; "+
 			"add another steward")
-	}
-}
-
-// mixedCAs warns if some brokers have an ECDSA CA key and others have an Ed25519 CA key. Hosts in FIPS mode refuse
-// certificates from the Ed25519 CAs.
-func (l *linter) mixedCAs() {
-	if l.doc.GrantKeyType() != statement.ECDSA {
-		return
-	}
-	for _, name := range lists.SortedKeys(l.doc.Brokers) {
-		if l.doc.Brokers[name].CA.Type() == statement.Ed25519.Algorithm() {
-			l.warn([]string{"brokers", string(name), "ca"}, "is Ed25519 while another CA is ECDSA: hosts in FIPS "+
-				"mode refuse this broker's certificates; replace it with pim-brokerd init --ca-type ecdsa")
-		}
 	}
 }
 

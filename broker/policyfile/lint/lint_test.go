@@ -11,7 +11,6 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/statement/signtest"
 )
 
 const hour = statement.Seconds(3600)
@@ -94,13 +93,6 @@ func TestLintWarnsAboutRiskyPolicySettings(t *testing.T) {
 			[]string{"stewards.threshold: is 1"}},
 		"every steward is needed": {func(d *policy.Document) { d.Stewards.Threshold = 3 },
 			[]string{"stewards.threshold: requires every steward"}},
-		"one CA is ECDSA": {func(d *policy.Document) {
-			d.Brokers = map[statement.BrokerName]policy.Broker{"b1": {Address: "b1:7443",
-				Identity: signtest.Public(signtest.Ed25519("b1")), CA: signtest.Public(signtest.Ed25519("b1 ca")),
-				Log: signtest.Public(signtest.Ed25519("b1 log"))}, "b2": {Address: "b2:7443",
-				Identity: signtest.Public(signtest.Ed25519("b2")), CA: signtest.Public(signtest.ECDSA("b2 ca")),
-				Log: signtest.Public(signtest.Ed25519("b2 log"))}}
-		}, []string{"brokers.b1.ca: is Ed25519 while another CA is ECDSA"}},
 		"no break-glass": {func(d *policy.Document) { d.Breakglass = nil }, nil},
 		"neither break-glass nor a console": {func(d *policy.Document) {
 			d.Breakglass = nil

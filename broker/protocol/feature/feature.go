@@ -99,6 +99,7 @@ const (
 // Features of rules version 11 (release 0.8.0).
 const (
 	BindingReviews   = 11 // brokers refuse a role to a user whom its eligibility review has removed
+	NewKeyTypes      = 11 // messages may have P-384, P-521 and post-quantum keys
 	ReturningNames   = 11 // a user name that returns to the policy without any of its old keys loses its TOTP secret
 	WiderRootIsGrave = 11 // a revision is never routine if it widens emergency root, or moves unapproved root to another account
 )

@@ -30,6 +30,9 @@ type State struct {
 
 	// Reaches lists the brokers that answered the host's last doctor check.
 	Reaches []statement.BrokerName `json:"reaches,omitzero"`
+
+	// RefusesP384 is true if the policy has no P-384 CA, and sshd would refuse the grants if it had one.
+	RefusesP384 bool `json:"refuses_p384,omitzero"`
 }
 
 // Finding describes one problem on a host and how to fix it. If Refuses is empty, grants still work.

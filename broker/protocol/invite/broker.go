@@ -10,8 +10,8 @@ import (
 // BrokerPin returns a hash of a broker's name, address and keys, as they will appear in the policy. A broker's join
 // code carries this hash in Line.Pin.
 func BrokerPin(name statement.BrokerName, b policy.Broker) statement.Hash {
-	return statement.HashOf(fmt.Appendf(nil, "pim-ssh-invite: broker\n%q\n%q\n%q\n%q\n%q\n", string(name), b.Address,
-		string(b.Identity), string(b.CA), string(b.Log)))
+	return statement.HashOf(fmt.Appendf(nil, "pim-ssh-invite: broker\n%q\n%q\n%q\n%q\n%q\n%s", string(name), b.Address,
+		string(b.Identity), string(b.CA), string(b.Log), b.Seal))
 }
 
 // Password returns the password that the holder of a broker's join code sends to that broker, once TLS has

@@ -1,8 +1,9 @@
 package invite
 
 import (
-	"crypto/ed25519"
+	"crypto"
 	"crypto/hkdf"
+	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json/v2"
@@ -22,62 +23,70 @@ import (
 // The private key cannot be derived from the join code. Once the message is erased, the code is therefore worthless,
 // even to someone who later compromises the broker.
 type HostLetter struct {
-	Key   ed25519.PrivateKey // from NewTokenKey
-	Token statement.Proof    // an operator's enrolment token for that key
+	Seed  []byte          // of the token's key; from NewTokenSeed
+	Token statement.Proof // an operator's enrolment token for that key
 }
 
 // Encode returns the key's seed, followed by the token as JSON.
 func (h HostLetter) Encode() ([]byte, error) {
 	token, err := json.Marshal(h.Token)
-	return append(h.Key.Seed(), token...), err
+	return slices.Concat(h.Seed, token), err
 }
 
 // ParseHostLetter reads what Encode wrote. It does not verify the token.
 func ParseHostLetter(data []byte) (HostLetter, error) {
-	if len(data) < ed25519.SeedSize {
+	if len(data) < statement.SeedSize {
 		return HostLetter{}, errors.New("the letter is too short")
 	}
-	token, err := statement.ParseProof(data[ed25519.SeedSize:])
-	return HostLetter{ed25519.NewKeyFromSeed(data[:ed25519.SeedSize]), token}, err
+	token, err := statement.ParseProof(data[statement.SeedSize:])
+	return HostLetter{data[:statement.SeedSize], token}, err
 }
 
-// The Ed25519 seed of an enrolment token's key starts with tokenKeyRandom random bytes. The rest of the seed is a MAC
-// of those bytes, keyed by the join code. That MAC is what IsTokenKey checks.
+// The seed of an enrolment token's key starts with tokenKeyRandom random bytes. The rest of the seed is a MAC of those
+// bytes, keyed by the join code. That MAC is what IsTokenSeed checks.
 const tokenKeyRandom = 16
 
-// NewTokenKey generates the one-time key for a host's enrolment token. The key is random, but IsTokenKey can tell that
-// it was made for this join code.
-func (l Line) NewTokenKey() ed25519.PrivateKey {
+// NewTokenSeed generates the seed of the one-time key for a host's enrolment token. It is random, but IsTokenSeed can
+// tell that it was made for this join code.
+func (l Line) NewTokenSeed() []byte {
 	random := make([]byte, tokenKeyRandom)
 	rand.Read(random)
-	return l.tokenKey(random)
+	return l.tokenSeed(random)
 }
 
-// IsTokenKey reports whether a key was made for this join code. An enrolled host uses it to recognise the code that it
+// IsTokenSeed reports whether a seed was made for this join code. An enrolled host uses it to recognise the code that it
 // joined with.
-func (l Line) IsTokenKey(key ed25519.PrivateKey) bool {
-	return key.Equal(l.tokenKey(key.Seed()[:tokenKeyRandom]))
+func (l Line) IsTokenSeed(seed []byte) bool {
+	return len(seed) == statement.SeedSize && hmac.Equal(seed, l.tokenSeed(seed[:tokenKeyRandom]))
 }
 
-func (l Line) tokenKey(random []byte) ed25519.PrivateKey {
-	return ed25519.NewKeyFromSeed(slices.Concat(random, l.mac("token key", random))[:ed25519.SeedSize])
+func (l Line) tokenSeed(random []byte) []byte {
+	return slices.Concat(random, l.mac("token key", random))[:statement.SeedSize]
 }
 
-// ProvisioningKey returns the private key with which hosts enrol in a pool, given the pool's join code. The key is
-// derived from the code, so the broker has nothing to store. Even after the code expires, the key works until the
-// stewards remove it from the policy.
+// ProvisioningKey returns the key with which hosts enrol in a pool, given the pool's join code. The key is derived from
+// the code, so the broker has nothing to store. Even after the code expires, the key works until the stewards remove it
+// from the policy. It is an Ed25519 key if doc lists that one, and otherwise has the type that doc gives new keys.
 //
 // The key is derived from l.Secret alone, whereas Line.Derive uses the whole code. The whole code contains the hash of
 // the policy revision that lists this key, so using it would be circular.
-func (l Line) ProvisioningKey() ed25519.PrivateKey {
-	// hkdf.Key cannot fail for this key length.
-	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh-invite: provisioning key", ed25519.SeedSize)
-	return ed25519.NewKeyFromSeed(seed)
+func (l Line) ProvisioningKey(doc *policy.Document) (crypto.Signer, statement.Key) {
+	// Nothing here can fail for these lengths and types.
+	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh-invite: provisioning key", statement.SeedSize)
+	private, key, _ := statement.Ed25519.FromSeed(seed)
+	if _, isListed := poolWith(doc, key); !isListed {
+		private, key, _ = doc.KeyType().FromSeed(seed)
+	}
+	return private, key
 }
 
 // PoolIn returns the pool that lists the join code's provisioning key.
 func (l Line) PoolIn(doc *policy.Document) (statement.PoolName, bool) {
-	key, _ := statement.KeyOfPublic(l.ProvisioningKey().Public()) // Ed25519 is always supported
+	_, key := l.ProvisioningKey(doc)
+	return poolWith(doc, key)
+}
+
+func poolWith(doc *policy.Document, key statement.Key) (statement.PoolName, bool) {
 	for name, pool := range doc.Pools {
 		if slices.Contains(pool.Keys, key) {
 			return name, true

@@ -1,7 +1,6 @@
 package logtree
 
 import (
-	"crypto/ed25519"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
@@ -15,8 +14,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MaxCheckpoint is the largest signed checkpoint in bytes that Open reads.
-const MaxCheckpoint = 4 << 10
+// MaxCheckpoint is the largest signed checkpoint in bytes that Open reads. An ML-DSA signature takes 3.3 KB.
+const MaxCheckpoint = 16 << 10
 
 // MaxSize is the most events that a checkpoint may claim. It is far above any real log, and too low to overflow an
 // index.
@@ -48,7 +47,7 @@ func (c Checkpoint) text(origin string) string {
 		stateLine, c.State)
 }
 
-// Sign returns the checkpoint as a signed note. The key must be ssh-ed25519.
+// Sign returns the checkpoint as a signed note.
 func Sign(c Checkpoint, key ssh.Signer) ([]byte, error) { return c.sign(origin(c.Deployment), key) }
 
 // SignForWitnesses signs the checkpoint for C2SP witnesses, which are outside services that check that a log only
@@ -56,8 +55,21 @@ func Sign(c Checkpoint, key ssh.Signer) ([]byte, error) { return c.sign(origin(c
 //
 // A restore may drop the newest events. Hosts and users accept that because an operator signed the restore, but a
 // witness would take it for a fork.
+//
+// The standard ML-DSA signature cannot cover the state line, so that line is left out for such a key.
 func SignForWitnesses(c Checkpoint, epoch uint64, key ssh.Signer) ([]byte, error) {
-	return c.sign(origin(c.Deployment)+"/"+EpochDir(epoch), key)
+	name := origin(c.Deployment) + "/" + EpochDir(epoch)
+	seeded, isMLDSA := key.(interface{ Seed() []byte })
+	if !isMLDSA {
+		return c.sign(name, key)
+	}
+	signer, err := note.NewSigner(fmt.Sprintf("PRIVATE+KEY+%s+%08x+%s", name, keyHash(name, typeMLDSA44, key.PublicKey()),
+		base64.StdEncoding.EncodeToString(append([]byte(typeMLDSA44), seeded.Seed()...))))
+	if err != nil {
+		return nil, err
+	}
+	text, _, _ := strings.Cut(c.text(name), "\n"+stateLine)
+	return note.Sign(&note.Note{Text: text + "\n"}, signer)
 }
 
 // EpochDir returns the name of the audit log's subdirectory for an epoch, the time between two restores. It holds the
@@ -78,38 +90,6 @@ func (c Checkpoint) sign(origin string, key ssh.Signer) ([]byte, error) {
 		return nil, fmt.Errorf("checkpoint of %d events: %w", c.Size, err)
 	}
 	return text, nil
-}
-
-// noteSigner signs notes with an ssh key, which may live in an ssh-agent.
-type noteSigner struct {
-	note.Verifier
-	key ssh.Signer
-}
-
-// Sign returns the 64 bytes of an ed25519 signature.
-func (s noteSigner) Sign(text []byte) ([]byte, error) {
-	signature, err := s.key.Sign(nil, text)
-	if err != nil {
-		return nil, err
-	}
-	return signature.Blob, nil
-}
-
-// verifier verifies notes that a broker's log key signed.
-func verifier(origin string, key statement.Key) (note.Verifier, error) {
-	public, isCrypto := key.Public().(ssh.CryptoPublicKey)
-	if !isCrypto {
-		return nil, fmt.Errorf("log key %.40q is not a public key", string(key))
-	}
-	raw, isEd25519 := public.CryptoPublicKey().(ed25519.PublicKey)
-	if !isEd25519 || key.Type() != ssh.KeyAlgoED25519 {
-		return nil, fmt.Errorf("log key has type %s: expected ssh-ed25519", key.Type())
-	}
-	text, err := note.NewEd25519VerifierKey(origin, raw)
-	if err != nil {
-		return nil, err
-	}
-	return note.NewVerifier(text)
 }
 
 // Open reads a signed checkpoint of this deployment. It must carry exactly one signature, by the log key of one of

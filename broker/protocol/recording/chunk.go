@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -22,8 +23,8 @@ const signedAs statement.Kind = "piece"
 
 // Size limits of a chunk, in bytes.
 const (
-	MaxEvents = 512 << 10         // total size of a chunk's events before encryption
-	maxSealed = MaxEvents + 8<<10 // after encryption; age adds about 100 bytes per recipient
+	MaxEvents = 512 << 10          // total size of a chunk's events before encryption
+	maxSealed = MaxEvents + 32<<10 // after encryption; age adds 1557 bytes for each hybrid recipient
 	maxHeader = 2 << 10
 	MaxChunk  = 768 << 10 // size of the whole chunk as JSON, including its signed header
 )
@@ -79,14 +80,9 @@ func Seal(h Header, events []byte, recipients []policy.Recipient, host ssh.Signe
 }
 
 func encrypt(events []byte, recipients []policy.Recipient) ([]byte, error) {
-	var to []age.Recipient
-	for _, r := range recipients {
-		//lint:ignore SA1019 The released format of recordings uses X25519.
-		recipient, err := age.ParseX25519Recipient(string(r))
-		if err != nil {
-			return nil, err
-		}
-		to = append(to, recipient)
+	to, err := agekey.Parse(recipients...)
+	if err != nil {
+		return nil, err
 	}
 
 	var sealed bytes.Buffer

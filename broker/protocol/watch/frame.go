@@ -62,6 +62,7 @@ type Frame struct {
 	Blocks *BlocksFrame `json:"blocks,omitzero"`
 
 	// Checkpoint accompanies a heartbeat to a host. It is the newest signed checkpoint of the broker's audit log.
+	// From policy version 9, it is left out if it is the same as the stream's last one.
 	Checkpoint string `json:"checkpoint,omitzero"`
 	// Rules is the rules version in force, and is set in heartbeats to hosts.
 	Rules int `json:"rules,omitzero"`

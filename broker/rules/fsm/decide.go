@@ -122,11 +122,14 @@ func (t *transition) addEvent(e event.Event) {
 }
 
 // missingRules returns the rules version that a message needs, or 0 if the version in force is enough.
-func (t *transition) missingRules(body statement.Body) int {
+func (t *transition) missingRules(o statement.Opened) int {
+	body := o.Body
 	request, _ := body.(statement.Request)
 	attestation, _ := body.(statement.Attestation)
 	acknowledgement, _ := body.(statement.Acknowledgement)
 	switch {
+	case t.rules < feature.NewKeyTypes && needsRules11(o):
+		return feature.NewKeyTypes
 	case t.rules < feature.CommandGrants && request.IsCommand():
 		return feature.CommandGrants
 	case t.rules < feature.SSOReviews && attestation.NamesSSOUser():
@@ -156,7 +159,7 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "command-mismatched", c.Kind, o.Body.Header().Kind)
 	}
 
-	if needed := t.missingRules(o.Body); needed != 0 {
+	if needed := t.missingRules(o); needed != 0 {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", needed)
 	}
 

@@ -149,7 +149,7 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 func namesECDSAHost(b statement.Body) bool {
 	enrolment, _ := b.(statement.Enrolment)
 	removal, _ := b.(statement.Removal)
-	return enrolment.Identity.Type() == statement.ECDSA.Algorithm() || removal.Identity.Type() == statement.ECDSA.Algorithm()
+	return enrolment.Identity.Is(statement.P256) || removal.Identity.Is(statement.P256)
 }
 
 // enrolledBefore detects a retried enrolment (same token and identity key) from a host that never got the reply, and

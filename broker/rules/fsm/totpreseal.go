@@ -33,12 +33,16 @@ func (t *transition) resealFactors(seeds []broker.ResealedSeed) error {
 		return broker.Refuse(broker.Invalid, "rules-too-old", feature.TOTPReencryption)
 	}
 
+	most := statement.MaxSealed
+	if t.rules < feature.NewKeyTypes {
+		most = maxOldSealed
+	}
 	var taken []broker.ResealedSeed
 	var last statement.Person
 	for _, seed := range seeds[:min(len(seeds), event.MaxResealed)] {
 		held, _ := t.state.SealedSeed(seed.Person)
 		if last < seed.Person && len(held) > 0 && seed.Was == statement.HashOf(held) &&
-			len(seed.Sealed) > 0 && len(seed.Sealed) <= statement.MaxSealed {
+			len(seed.Sealed) > 0 && len(seed.Sealed) <= most {
 			taken = append(taken, seed)
 			last = seed.Person
 		}

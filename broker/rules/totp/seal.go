@@ -2,15 +2,15 @@ package totp
 
 import (
 	"bytes"
-	"crypto/ed25519"
+	"cmp"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 
 	"filippo.io/age"
-	"filippo.io/age/agessh"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -20,21 +20,11 @@ const maxPlain = 4 << 10
 // ErrForeign means that a seed was not encrypted for the given key.
 var ErrForeign = errors.New("the TOTP secret was not encrypted for this broker")
 
-// Seal encrypts a seed to the brokers' ssh-ed25519 identity keys. Any one of the brokers can decrypt the resulting age
-// file.
-func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
-	if err := s.check(); err != nil {
+// Seal encrypts a seed to a policy's brokers. Any one of them can decrypt the resulting age file.
+func Seal(s Seed, doc *policy.Document) ([]byte, error) {
+	to, err := AgeRecipients(doc)
+	if err := cmp.Or(s.check(), err); err != nil {
 		return nil, err
-	}
-
-	var to []age.Recipient
-	for _, key := range brokers {
-		//lint:ignore SA1019 Brokers' identities are Ed25519 keys.
-		recipient, err := agessh.NewEd25519Recipient(key.Public())
-		if err != nil {
-			return nil, fmt.Errorf("cannot encrypt the TOTP secret for %s: %w", key.Fingerprint(), err)
-		}
-		to = append(to, recipient)
 	}
 
 	plain, err := json.Marshal(s)
@@ -54,20 +44,15 @@ func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
 	}
 
 	if sealed.Len() > statement.MaxSealed {
-		return nil, fmt.Errorf("the TOTP secret, encrypted for %d brokers, has %d bytes, and the limit is %d", len(brokers), sealed.Len(),
+		return nil, fmt.Errorf("the TOTP secret, encrypted for %d brokers, has %d bytes, and the limit is %d", len(to), sealed.Len(),
 			statement.MaxSealed)
 	}
 	return sealed.Bytes(), nil
 }
 
-// Unseal decrypts a seed with a broker's identity key. It returns ErrForeign if the seed was encrypted for other
-// brokers.
-func Unseal(sealed []byte, broker ed25519.PrivateKey) (Seed, error) {
-	identity, err := agessh.NewEd25519Identity(broker)
-	if err != nil {
-		return Seed{}, fmt.Errorf("cannot decrypt the TOTP secret: %w", err)
-	}
-	in, err := age.Decrypt(bytes.NewReader(sealed), identity)
+// Unseal decrypts a seed with any of a broker's keys. It returns ErrForeign if the seed was encrypted for other brokers.
+func Unseal(sealed []byte, keys ...age.Identity) (Seed, error) {
+	in, err := age.Decrypt(bytes.NewReader(sealed), keys...)
 	if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 		return Seed{}, ErrForeign
 	}
@@ -84,4 +69,17 @@ func Unseal(sealed []byte, broker ed25519.PrivateKey) (Seed, error) {
 		return Seed{}, errors.New("the decrypted data is not a TOTP secret") // Do not include err, because it could quote the secret.
 	}
 	return s, s.check()
+}
+
+// Reseal decrypts a user's seed with any of the keys, and encrypts it for a policy's brokers. It returns ErrForeign if
+// no key works.
+func Reseal(sealed []byte, of statement.Person, keys []age.Identity, doc *policy.Document) ([]byte, error) {
+	seed, err := Unseal(sealed, keys...)
+	if err != nil {
+		return nil, err
+	}
+	if seed.Person != of {
+		return nil, errors.New("the TOTP secret belongs to another user")
+	}
+	return Seal(seed, doc)
 }

@@ -7,14 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
-	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/lib/agekey"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -28,17 +30,37 @@ func seed(t *testing.T) Seed {
 	return s
 }
 
-func identity(t *testing.T) (ed25519.PrivateKey, statement.Key) {
+func identity(t *testing.T) (age.Identity, statement.Key) {
 	t.Helper()
-	_, private, err := ed25519.GenerateKey(rand.Reader)
+	private, key, err := statement.Ed25519.NewKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	signer, err := ssh.NewSignerFromSigner(private)
+	return signtest.Unsealer(private.(ed25519.PrivateKey)), key
+}
+
+func sealedBroker(t *testing.T) (age.Identity, policy.Broker) {
+	t.Helper()
+	key, err := agekey.New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return private, signtest.Public(signer)
+	return key, policy.Broker{Seal: policy.Recipient(agekey.PublicKey(key))}
+}
+
+func policyOf(brokers ...policy.Broker) *policy.Document {
+	doc := &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{}}
+	for i, b := range brokers {
+		doc.Brokers[statement.BrokerName(fmt.Sprint("b", i))] = b
+	}
+	return doc
+}
+
+func TestTOTPSecretFitsTwentyFourBrokers(t *testing.T) {
+	_, b := sealedBroker(t)
+	if _, err := Seal(seed(t), policyOf(slices.Repeat([]policy.Broker{b}, 24)...)); err != nil {
+		t.Error(err)
+	}
 }
 
 // TestCodesMatchRFC6238TestVectors tries the examples of RFC 6238, cut to six digits.
@@ -117,13 +139,16 @@ func TestRecoveryCodesAreTenAndDistinct(t *testing.T) {
 func TestOnlyRecipientBrokersCanDecryptTOTPSecret(t *testing.T) {
 	s := seed(t)
 	first, one := identity(t)
-	second, two := identity(t)
-	other, _ := identity(t)
-	sealed, err := Seal(s, one, two)
+	second, two := sealedBroker(t)
+	other, absent := sealedBroker(t)
+	sealed, err := Seal(s, policyOf(policy.Broker{Identity: one}, two))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, private := range []ed25519.PrivateKey{first, second} {
+	if !RecipientOf(policy.Broker{Identity: one}).In(sealed) || !RecipientOf(two).In(sealed) || RecipientOf(absent).In(sealed) {
+		t.Error("the header does not name exactly the two brokers")
+	}
+	for _, private := range []age.Identity{first, second} {
 		if got, err := Unseal(sealed, private); err != nil || !bytes.Equal(got.Secret, s.Secret) ||
 			fmt.Sprint(got.Recovery) != fmt.Sprint(s.Recovery) {
 			t.Errorf("its broker gets %v", err)
@@ -170,10 +195,10 @@ func TestMalformedTOTPSecretIsRefused(t *testing.T) {
 	if _, err := Unseal(encrypt(t, key, good), private); err != nil {
 		t.Errorf("what is right is refused: %v", err)
 	}
-	if _, err := Seal(Seed{}, key); err == nil {
+	if _, err := Seal(Seed{}, policyOf(policy.Broker{Identity: key})); err == nil {
 		t.Error("an empty seed is sealed")
 	}
-	if _, err := Seal(seed(t)); err == nil {
+	if _, err := Seal(seed(t), policyOf()); err == nil {
 		t.Error("a seed is sealed to nobody")
 	}
 }

@@ -321,11 +321,11 @@ func (r *Publisher) sign(checkpoint logtree.Checkpoint) error {
 	return errors.Join(r.signForWitnesses(checkpoint), r.removePartials(before))
 }
 
-// signForWitnesses publishes an extra checkpoint for external witnesses, once the brokers have been restored from a
-// backup. A restore can drop the end of the audit log, which a witness would take for a fork. The extra checkpoint
-// therefore has a new origin (log name), so that witnesses treat it as a new log.
+// signForWitnesses publishes an extra checkpoint for external witnesses, unless they can follow the ordinary one. They
+// cannot verify its ML-DSA signature. And a restore can drop the end of the audit log, which they would take for a fork,
+// so the extra checkpoint has a new origin (log name) after each restore.
 func (r *Publisher) signForWitnesses(checkpoint logtree.Checkpoint) error {
-	if r.epoch == 0 {
+	if r.epoch == 0 && r.Key.PublicKey().Type() == ssh.KeyAlgoED25519 {
 		return nil
 	}
 	text, err := logtree.SignForWitnesses(checkpoint, r.epoch, r.Key)

@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/nodetest"
 )
@@ -41,7 +42,8 @@ func Start(d *brokertest.Deployment, now func() statement.Time) *Broker {
 	handler := server.New(server.Config{
 		Cluster:   node,
 		CA:        d.CA,
-		Seeds:     d.BrokerKey,
+		Identity:  d.Chain.Current().Brokers["b1"].Identity,
+		Seal:      signtest.Unsealer(d.BrokerKey),
 		AuditLog:  func(string) ([]byte, error) { return nil, fs.ErrNotExist },
 		Mailboxes: mailbox.Open(d.T.TempDir()),
 		Now:       now,

@@ -93,7 +93,7 @@ func ecdsaKey(name string) *ecdsa.PrivateKey {
 	return private
 }
 
-// P384 returns the ecdsa-p384 private key for a name. It is strong, but signed messages do not accept its type.
+// P384 returns the ecdsa-p384 private key for a name.
 func P384(name string) *ecdsa.PrivateKey {
 	d := sha512.Sum384([]byte(name))
 	private, err := ecdsa.ParseRawPrivateKey(elliptic.P384(), d[:])

@@ -5,16 +5,14 @@ import (
 	"fmt"
 	"os"
 
-	"filippo.io/age"
-
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/policy"
 )
 
 // WriteAgeKey creates an age key, and returns its public half. It never replaces a file: recordings or backups may
 // depend on the key in it.
 func WriteAgeKey(path string) (policy.Recipient, error) {
-	//lint:ignore SA1019 The released format of recordings uses X25519.
-	identity, err := age.GenerateX25519Identity()
+	identity, err := agekey.New()
 	if err != nil {
 		return "", err
 	}

@@ -185,8 +185,9 @@ func (k Kit) servers() []string {
 		widest = max(widest, len(host.Name))
 	}
 	var lines []string
+	types := k.hostKeyTypes()
 	for _, host := range k.Hosts {
-		lines = append(lines, host.lines(min(widest, 14), k.fingerprint(host))...)
+		lines = append(lines, host.lines(min(widest, 14), host.fingerprint(types))...)
 	}
 	return lines
 }

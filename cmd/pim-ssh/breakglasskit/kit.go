@@ -243,20 +243,30 @@ func lastingHosts(known map[statement.HostName]client.Host) []statement.HostName
 }
 
 // hostKeyTypes returns the types of host keys in the order in which the sheet's command asks for them. A deployment
-// that uses ECDSA may have machines in FIPS mode, which refuse Ed25519.
+// that uses ECDSA may have machines in FIPS mode, which refuse Ed25519. Other types are added only for a host that needs
+// them, because the command must be typed, and an ssh that does not know one name refuses the whole list.
 func (k Kit) hostKeyTypes() []string {
-	if k.keyType == statement.ECDSA {
-		return []string{ssh.KeyAlgoECDSA256, ssh.KeyAlgoRSA, ssh.KeyAlgoED25519}
+	types := map[statement.KeyType][]string{
+		statement.Ed25519: {ssh.KeyAlgoED25519, ssh.KeyAlgoECDSA256, ssh.KeyAlgoRSA},
+		statement.P256:    {ssh.KeyAlgoECDSA256, ssh.KeyAlgoRSA, ssh.KeyAlgoED25519},
+		statement.P384:    {ssh.KeyAlgoECDSA384, ssh.KeyAlgoRSA, ssh.KeyAlgoED25519},
+	}[cmp.Or(k.keyType, statement.Ed25519)]
+	for _, h := range k.Hosts {
+		if len(h.keys) > 0 && !slices.ContainsFunc(h.keys, func(key statement.Key) bool { return slices.Contains(types, key.Type()) }) {
+			types = append(types, h.keys[0].Type())
+		}
 	}
-	return []string{ssh.KeyAlgoED25519, ssh.KeyAlgoECDSA256, ssh.KeyAlgoRSA}
+	return types
 }
 
-// fingerprint returns the host key fingerprint that the sheet's command shows.
-func (k Kit) fingerprint(h Host) string {
-	types := k.hostKeyTypes()
-	return slices.MinFunc(h.keys, func(a, b statement.Key) int {
-		return slices.Index(types, a.Type()) - slices.Index(types, b.Type())
-	}).Fingerprint()
+// fingerprint returns the host key fingerprint that the sheet's command shows, given the result of hostKeyTypes.
+func (h Host) fingerprint(types []string) string {
+	for _, name := range types {
+		if i := slices.IndexFunc(h.keys, func(key statement.Key) bool { return key.Type() == name }); i >= 0 {
+			return h.keys[i].Fingerprint()
+		}
+	}
+	return ""
 }
 
 // WriteForSSH writes the kit's files for ssh, such as known_hosts, to dir.

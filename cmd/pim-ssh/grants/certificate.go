@@ -46,7 +46,7 @@ func Collect(ctx context.Context, c *cli.Connection, r client.Request,
 		// Ignore the error. An empty key fails the type check below, so a new key is generated.
 		key, _ = statement.KeyOfPublic(private.Public())
 	}
-	if key.Type() != c.Policy().GrantKeyType().Algorithm() {
+	if !key.Is(c.Policy().GrantKeyType()) {
 		private, key, err = c.NewGrantKey()
 	}
 	if err != nil {

@@ -33,6 +33,8 @@ type Host struct {
 	Version  string         `json:"version,omitzero"`
 	// PolicyVersion is the newest policy version that the host can read, or 0 if unknown.
 	PolicyVersion int `json:"policy_version,omitzero"`
+	// RefusesP384 is true if the host's sshd would refuse a P-384 CA.
+	RefusesP384 bool `json:"refuses_p384,omitzero"`
 	// Ready is true if the host reports no problems and would refuse no grant. For a host in observe mode, it means
 	// that enforcement can be turned on.
 	Ready *bool `json:"ready,omitempty"`

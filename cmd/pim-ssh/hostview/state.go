@@ -66,6 +66,7 @@ func (h *Host) setState(state hoststate.State) {
 	h.Mode = state.Mode
 	h.Version = state.Version
 	h.PolicyVersion = state.PolicyVersion
+	h.RefusesP384 = state.RefusesP384
 	h.Checking = state.Checking
 	h.Count = len(state.Findings) + state.More
 	h.Refusals = lists.Keep(state.Findings,

@@ -161,7 +161,8 @@ func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 		former, _ := a.c.Chain().LastOwner(key)
 		return former != "" && o.Key == ""
 	}
-	own, err := a.env.Keys("").Own(ctx, keys.Wanted{Name: o.Key, Touch: keys.Touches[l.Factor], Taken: taken, NoPassphrase: o.Yes})
+	own, err := a.env.Keys("").Own(ctx, keys.Wanted{Name: o.Key, Touch: keys.Touches[l.Factor], Taken: taken, NoPassphrase: o.Yes,
+		Policy: a.c.Policy()})
 	a.User = l.User
 	a.From = l.From
 	a.Key = own.Key

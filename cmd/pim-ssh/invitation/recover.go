@@ -40,7 +40,8 @@ func Recover(ctx context.Context, env *cli.Env, signedPolicy []byte, typed cli.S
 	// Do not reuse a key that the policy has ever listed, because it may be on the lost computer. The exception is the
 	// key that an earlier run of this command chose.
 	ch := change{user: typed.Person, purpose: lostComputer}
-	wanted := keys.Wanted{Name: cmp.Or(typed.Key, saved.Key), Touch: keys.Touches[ch.requiredMFA(doc)], NoPassphrase: flags.Yes}
+	wanted := keys.Wanted{Name: cmp.Or(typed.Key, saved.Key), Touch: keys.Touches[ch.requiredMFA(doc)], NoPassphrase: flags.Yes,
+		Policy: doc}
 	if saved.Person == "" {
 		wanted.Taken = func(key statement.Key) bool {
 			owner, _ := c.Chain().LastOwner(key)

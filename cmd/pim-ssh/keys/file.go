@@ -37,6 +37,9 @@ func OpenFile(ctx context.Context, terminal *term.Terminal, path string) (*File,
 		if public, _, _, _, err := ssh.ParseAuthorizedKey(data); err == nil {
 			return f.withPublic(public)
 		}
+		if name, _, isKey := strings.Cut(string(data), " AAAA"); isKey && statement.CheckKeyType(name) != nil {
+			return nil, broker.Refusef(broker.Invalid, "--key FILE, with another key", "%s: %w", candidate, statement.CheckKeyType(name))
+		}
 	}
 
 	data, err := bounded.ReadFile(f.Path)

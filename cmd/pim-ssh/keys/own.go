@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/filecheck"
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -21,6 +22,7 @@ type Wanted struct {
 	Name         string                   // the key that the user chose (see Finder); "" means any
 	Touch        client.Touch             // any value except NoTouch requires a security key with that capability (touch or PIN)
 	Taken        func(statement.Key) bool // if not nil, any key for which this returns true is not used
+	Policy       *policy.Document         // the policy that is to list the key; decides the type of a new one
 	NoPassphrase bool                     // create a key without asking for a passphrase
 }
 
@@ -37,7 +39,7 @@ type Own struct {
 // For keys with a PIN, only pim-ssh's own file name is listed. For any other file, the public key would not show
 // whether a PIN is needed.
 var keyKinds = map[client.Touch]struct{ files, options []string }{
-	client.NoTouch:  {[]string{"id_ed25519", "id_ecdsa", "id_rsa"}, []string{"-t", "ed25519"}},
+	client.NoTouch:  {[]string{"id_ed25519", "id_ecdsa", "id_rsa", "id_mldsa44_ed25519"}, []string{"-t", "ed25519"}},
 	client.Touched:  {[]string{"id_ed25519_sk", "id_ecdsa_sk", pinKeyFile}, []string{"-t", "ed25519-sk"}},
 	client.Verified: {[]string{pinKeyFile}, []string{"-t", "ed25519-sk", "-O", "verify-required"}},
 }
@@ -80,13 +82,19 @@ func (f Finder) Own(ctx context.Context, w Wanted) (Own, error) {
 		}
 	}
 
-	for _, own := range found {
-		if own.Key.SecurityKey() == (w.Touch != client.NoTouch) && !w.isTaken(own.Key) {
+	// Prefer the older types. A user who has both probably logs in with the older key, and a block must cover that one.
+	isNew := func(own Own) bool { return own.Key.IsNewType() }
+	for _, own := range slices.Concat(lists.Drop(found, isNew), lists.Keep(found, isNew)) {
+		if own.Key.SecurityKey() == (w.Touch != client.NoTouch) && !w.isTaken(own.Key) && w.Policy.AcceptsTypeOf(own.Key) {
 			return own, nil
 		}
 	}
 
 	w.Name = filepath.Join(dir, kind.files[0])
+	if w.Touch == client.NoTouch && w.Policy.GrantKeyType() == statement.P384 {
+		w.Name = filepath.Join(dir, "id_ecdsa")
+		kind.options = []string{"-t", "ecdsa", "-b", "384"}
+	}
 	if err := f.create(ctx, w, kind.options); err != nil {
 		return Own{}, err
 	}
@@ -103,6 +111,9 @@ func (f Finder) named(ctx context.Context, w Wanted) (Own, error) {
 		return Own{}, err
 	case w.isTaken(own.Key):
 		return Own{}, broker.Refusef(broker.Invalid, "choose another key with --key FILE", "key %s is already in the policy", w.Name)
+	case !w.Policy.AcceptsTypeOf(own.Key):
+		return Own{}, broker.Refusef(broker.Invalid, "run the command without --key, or ask a steward to run pim-ssh policy renew --upgrade",
+			"%s has the type %s, which requires policy version %d", w.Name, own.Key.Type(), policy.NewKeysVersion)
 	case w.Touch != client.NoTouch && !own.Key.SecurityKey():
 		return Own{}, broker.Refusef(broker.Invalid, "run the command without --key, and it creates one",
 			"a security key is required, and %s is not one", w.Name)

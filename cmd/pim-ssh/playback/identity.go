@@ -88,12 +88,12 @@ func parseIdentities(path string, data []byte) (all []age.Identity, err error) {
 			all = append(all, identities...)
 		case strings.HasPrefix(line, "age1"):
 			return nil, cli.Invalid(identityHint, "%s, line %d: this is a public key; a secret key begins with "+
-				"AGE-SECRET-KEY-1", path, i+1)
+				"AGE-SECRET-KEY-", path, i+1)
 		case strings.HasPrefix(line, "AGE-PLUGIN-"):
 			return nil, cli.Invalid(identityHint, "%s, line %d: age plugin keys cannot decrypt recordings", path, i+1)
 		default:
 			return nil, cli.Invalid(identityHint, "%s, line %d: expected a complete age secret key, which begins "+
-				"with AGE-SECRET-KEY-1", path, i+1)
+				"with AGE-SECRET-KEY-", path, i+1)
 		}
 	}
 

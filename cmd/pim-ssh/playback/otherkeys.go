@@ -7,8 +7,8 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker/auditor/accesscheck"
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/lib/lists"
-	"pim-ssh/broker/rules/summary"
 )
 
 // otherKeys summarises the faults that mean only that the user supplied the wrong decryption key.
@@ -23,10 +23,7 @@ type otherKeys struct {
 // If the user gave one of the right keys and decryption still failed, add returns false. That is a real fault, because
 // it means that the host did not encrypt the chunk as the policy requires.
 func (o *otherKeys) add(r accesscheck.Remark, identities []age.Identity) bool {
-	isRecipient := func(identity age.Identity) bool {
-		key, is := identity.(*age.X25519Identity)
-		return is && slices.Contains(r.Recipients, key.Recipient().String())
-	}
+	isRecipient := func(identity age.Identity) bool { return slices.Contains(r.Recipients, agekey.PublicKey(identity)) }
 	if len(r.Recipients) == 0 || slices.ContainsFunc(identities, isRecipient) {
 		return false
 	}
@@ -42,5 +39,5 @@ func (o *otherKeys) sentence(all uint64) string {
 		some = "any"
 	}
 	return fmt.Sprintf("your keys cannot decrypt %s of what was recorded: the recipients at that time were %s", some,
-		summary.Some(o.recipients, ", "))
+		agekey.Short(o.recipients...))
 }

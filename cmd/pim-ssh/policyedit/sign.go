@@ -174,6 +174,9 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *Revision, flags Re
 	if err := j.checkReadable(ctx, env, *r, flags.AllowUnreadable); err != nil {
 		return false, err
 	}
+	if err := j.checkFirstP384CA(ctx, *r); err != nil {
+		return false, err
+	}
 
 	j.warnOfChanges(ctx, env, *r)
 	j.warnOfUnseenRevision(ctx, *r)

@@ -38,6 +38,7 @@ var checks = []struct {
 	{"notifications", "Notifications", checkNotifications},
 	{"rules", "Rules", checkRules},
 	{"policy-version", "Policy version", checkPolicyVersion},
+	{"key-types", "Key types", checkKeyTypes},
 	{"sso", "SSO", checkSSO},
 	{"threshold", "Review of changes", checkThreshold},
 	{"admin-roles", "Admin roles", checkAdminRoles},

@@ -133,7 +133,7 @@ func ownKey(ctx context.Context, c *cli.Connection) (client.SignIn, error) {
 
 // newKey generates a key, and returns a function that saves it at path.
 func newKey(c *cli.Connection, path string) (made client.SignIn, save func() error, err error) {
-	private, key, err := client.NewKey(c.Random)
+	private, key, err := c.NewGrantKey() // sshd checks it at logins to the user's own account
 	if err != nil {
 		return made, nil, err
 	}

@@ -2,7 +2,7 @@ package forger
 
 import (
 	"context"
-	"crypto/ed25519"
+	"crypto"
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/json/v2"
@@ -49,7 +49,7 @@ type Front struct {
 }
 
 // Serve runs the proxy on a listener until the test ends. Call Show first, to set the audit log that it serves.
-func (f *Front) Serve(t testing.TB, l net.Listener, identity ed25519.PrivateKey, dialBroker func(context.Context) (net.Conn, error)) {
+func (f *Front) Serve(t testing.TB, l net.Listener, identity crypto.Signer, dialBroker func(context.Context) (net.Conn, error)) {
 	t.Helper()
 	own, err := api.SelfSigned(rand.Reader, identity)
 	must(t, err)

@@ -41,7 +41,7 @@ func isContradiction(err error) bool {
 }
 
 // takeCheckpoint checks the audit log checkpoint in a heartbeat against the checkpoint that this host saved. After an
-// error, the caller must ignore the heartbeat, as if the broker were unreachable. A heartbeat may omit the checkpoint
+// error, the caller must ignore the heartbeat, as if the broker were unreachable. A stream may lack a checkpoint
 // only if this host has never received one.
 func (r *Receiver) takeCheckpoint(text string, source logtree.Source) error {
 	l := r.ledger

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"time"
 
 	"pim-ssh/broker"
@@ -42,6 +43,7 @@ func (l *Ledger) loadContact(inAgentDir statement.Time) (Contact, error) {
 func (s *Stream) takeHeartbeat(frame watch.Frame) error {
 	r := s.receiver
 	l := r.ledger
+	s.checkpoint = cmp.Or(frame.Checkpoint, s.checkpoint)
 	if frame.Index != nil {
 		s.completeList(*frame.Index)
 	}
@@ -53,7 +55,7 @@ func (s *Stream) takeHeartbeat(frame watch.Frame) error {
 	if r.skipped.mayLackEnd {
 		return nil // the skipped frame was already logged
 	}
-	if r.takeCheckpoint(frame.Checkpoint, s.auditLog) != nil {
+	if r.takeCheckpoint(s.checkpoint, s.auditLog) != nil {
 		return nil // takeCheckpoint has logged the error
 	}
 	awaitsStewardsDelay := r.announced != nil && r.announced.inForce && r.announced.byStewards

@@ -59,6 +59,8 @@ type Stream struct {
 	auditLog logtree.Source // reads this broker's audit log
 	beganAt  time.Duration
 
+	checkpoint string // the last one in a heartbeat; a broker need not repeat it
+
 	fromBeginning bool
 	listDone      bool // the broker has finished its initial batch of updates; it marks the end with a heartbeat that has a log index
 	listed        map[broker.Stem]bool

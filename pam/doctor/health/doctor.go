@@ -52,7 +52,10 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 		})
 	})
 
-	found = slices.DeleteFunc(found, isKnownToAgent)
+	// This warning goes to the brokers in a field of its own, because a finding would mark the host as not ready.
+	isAboutP384 := func(f finding.Finding) bool { return f.ID == finding.SSHDRefusesP384 }
+	refusesP384 := slices.ContainsFunc(found, isAboutP384)
+	found = slices.DeleteFunc(slices.DeleteFunc(found, isAboutP384), isKnownToAgent)
 	if m.revision() != doc.Revision { // the agent saves a revision before using it, and doctor may have looked in between
 		found = slices.DeleteFunc(found, func(f finding.Finding) bool { return f.ID == finding.AgentBehind })
 	}
@@ -75,6 +78,7 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 	m.rest = found
 	m.restMode = mode
 	m.reaches = reaches
+	m.refusesP384 = refusesP384
 	m.mu.Unlock()
 	m.c.Changed.Set()
 	return pollPause

@@ -86,6 +86,8 @@ type Monitor struct {
 	trial    []finding.Finding      // the reasons why pim-hostd enforce would fail, from the last dry run
 	tried    bool                   // there has been a dry run of enforce since the host entered observe mode
 	inputs   string                 // the last result of Checks.Inputs; "" if unknown
+
+	refusesP384 bool // see hoststate.State
 }
 
 // New makes a Monitor, which checks nothing before Run.

@@ -44,6 +44,8 @@ type assessment struct {
 	reaches  []statement.BrokerName
 	findings []effect
 	checked  []finding.Finding // the subset of findings that came from doctor's checks
+
+	refusesP384 bool
 }
 
 // byDoctor reports whether a finding was produced by one of package doctor's checks, as opposed to being noticed by the
@@ -56,6 +58,7 @@ func (m *Monitor) assess() assessment {
 
 	m.mu.Lock()
 	now.reaches = m.reaches
+	now.refusesP384 = m.refusesP384
 	if m.restMode == now.mode {
 		rest = m.rest
 	}
@@ -91,7 +94,8 @@ func CheckSkew(skew statement.Seconds) []finding.Finding {
 // stateOf converts an assessment to a State, truncated to the size that brokers accept.
 func (m *Monitor) stateOf(now assessment) hoststate.State {
 	state := hoststate.State{Mode: now.mode, Version: m.c.Version, PolicyVersion: policy.Version, Reaches: now.reaches,
-		Checking: now.checking || now.untried || now.applying, More: max(0, len(now.findings)-hoststate.MaxFindings)}
+		Checking: now.checking || now.untried || now.applying, More: max(0, len(now.findings)-hoststate.MaxFindings),
+		RefusesP384: now.refusesP384}
 	short := func(s string) string { return text.Shorten(text.Printable(s), hoststate.MaxFindingText) }
 	for _, c := range now.findings[:len(now.findings)-state.More] {
 		sent := hoststate.Finding{ID: short(string(c.ID)), Where: short(c.Where), What: short(c.What), Next: short(c.Next),

@@ -2,7 +2,6 @@ package lyingbrokers
 
 import (
 	crand "crypto/rand"
-	"encoding/base64"
 	"encoding/json/v2"
 	"io/fs"
 	"maps"
@@ -167,7 +166,7 @@ func (d *deployment) enrol(env *environment) {
 	defer os.RemoveAll(dir)
 	secret := generate.PlainKey("token " + string(d.host.Name)).Private().Seed()
 	token := must(json.Marshal(storage.TokenFile{Chain: d.Chain.Proofs(), Token: d.HostToken(d.Admission(d.host)),
-		Secret: base64.StdEncoding.EncodeToString(secret)}))
+		Secret: secret}))
 	agentDir := must(storage.NewAgentDir(dir, discard, func() time.Time { return d.host.Admitted.Std() }))
 	must(agentDir.Enrol(token, hosttest.MachineID, statement.Ed25519, crand.Reader))
 	d.identity = must(storage.PublicKey(must(agentDir.LoadEnrolment()).Identity))

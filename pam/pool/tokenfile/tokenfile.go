@@ -7,7 +7,6 @@
 package tokenfile
 
 import (
-	"crypto/ed25519"
 	"encoding/hex"
 	"encoding/json/v2"
 	"fmt"
@@ -81,7 +80,7 @@ func (r Request) ByWorkloadIdentity(fetch func(audience string) (string, error))
 	if token.Name, err = poolenrol.InstanceName(doc, token, token.Key); err != nil {
 		return File{}, err
 	}
-	key, err := ssh.NewSignerFromKey(secret)
+	key, err := token.Key.SignerFromSeed(secret)
 	if err != nil {
 		return File{}, err
 	}
@@ -99,12 +98,12 @@ func CheckFresh(chain policy.Chain, now statement.Time) error {
 	return nil
 }
 
-// draft returns a token without signer and name, and its one-time key.
-func (r Request) draft() (statement.HostToken, ed25519.PrivateKey, error) {
+// draft returns a token without signer and name, and the seed of its one-time key.
+func (r Request) draft() (statement.HostToken, []byte, error) {
 	if _, listed := r.Chain.Current().Pools[r.Pool]; !listed {
 		return statement.HostToken{}, nil, broker.Refuse(broker.Missing, "pool-missing", r.Pool)
 	}
-	public, secret, err := ed25519.GenerateKey(r.Random)
+	secret, err := statement.NewSeed(r.Random)
 	if err != nil {
 		return statement.HostToken{}, nil, err
 	}
@@ -112,12 +111,12 @@ func (r Request) draft() (statement.HostToken, ed25519.PrivateKey, error) {
 	if token.Head, err = NewHead(statement.KindHostToken, r.Chain, r.Now, r.Life, r.Random); err != nil {
 		return statement.HostToken{}, nil, err
 	}
-	token.Key, err = statement.KeyOfPublic(public)
+	_, token.Key, err = r.Chain.Current().KeyType().FromSeed(secret)
 	return token, secret, err
 }
 
 // sign signs the token, after checking that brokers would accept it under the current policy.
-func (r Request) sign(token statement.HostToken, secret ed25519.PrivateKey, key ssh.Signer) (File, error) {
+func (r Request) sign(token statement.HostToken, secret []byte, key ssh.Signer) (File, error) {
 	public, err := statement.KeyOf(key.PublicKey())
 	if err != nil {
 		return File{}, err
@@ -126,7 +125,7 @@ func (r Request) sign(token statement.HostToken, secret ed25519.PrivateKey, key 
 		return File{}, err
 	}
 	proof, err := statement.Sign(token, key)
-	return File{Chain: r.Chain.Export(), Token: proof, Secret: secret.Seed(), Name: token.Name}, err
+	return File{Chain: r.Chain.Export(), Token: proof, Secret: secret, Name: token.Name}, err
 }
 
 // NewHead returns the header of a signed message under the newest revision of chain. The caller sets its Person or

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"sync"
 
-	"filippo.io/age"
-
 	"pim-ssh/broker"
+	"pim-ssh/broker/lib/agekey"
 )
 
 // limits bound the host resources that recordings use.
@@ -95,11 +94,8 @@ func (s *Sealer) checkStart(grant broker.GrantID) error {
 	if s.c.Socket == nil {
 		return errors.New("pim-hostd could not create the socket for recorders")
 	}
-	for _, r := range s.recipients() {
-		//lint:ignore SA1019 The released format of recordings uses X25519.
-		if _, err := age.ParseX25519Recipient(string(r)); err != nil {
-			return fmt.Errorf("a recipient in the policy is not a valid age key: %w", err)
-		}
+	if _, err := agekey.Parse(s.recipients()...); err != nil {
+		return fmt.Errorf("a recipient in the policy is not a valid age key: %w", err)
 	}
 	if !s.recordings.fits(grant, 1, s.limits.recordings) {
 		return errSpoolFull

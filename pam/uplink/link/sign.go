@@ -23,8 +23,8 @@ const askPause = 5 * time.Millisecond
 func signHandshakes(c *conn, identity crypto.Signer) {
 	defer c.close()
 	var digest crypto.Hash // stays zero for Ed25519, which signs the message itself
-	if _, is := identity.(*ecdsa.PrivateKey); is {
-		digest = crypto.SHA256
+	if key, is := identity.(*ecdsa.PrivateKey); is {
+		digest = map[int]crypto.Hash{256: crypto.SHA256, 384: crypto.SHA384}[key.Params().BitSize]
 	}
 
 	for {

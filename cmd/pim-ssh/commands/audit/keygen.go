@@ -27,8 +27,8 @@ recordings.recipients in policy.yaml. Anyone who has FILE can read what is encry
 including every secret that appeared in a recorded session. Without the key, nothing can be
 decrypted. Keep it out of git.
 
-The command needs no network. age-keygen creates the same kind of key (from age 1.4, with
--pq=false), and age -p protects it with a passphrase.`,
+The key is post-quantum. The command needs no network. age-keygen creates the same kind of key
+from age 1.4 on, and age -p protects it with a passphrase.`,
 		Example: "  pim-ssh audit keygen recordings.key",
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh audit keygen recordings.key"),
 		RunE: func(cmd *cobra.Command, args []string) error {

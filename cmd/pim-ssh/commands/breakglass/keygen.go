@@ -2,6 +2,7 @@ package breakglass
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/pem"
 	"errors"
@@ -23,7 +24,7 @@ import (
 func keygenCommand(env *cli.Env) *cobra.Command {
 	var security, bare bool
 	var out string
-	keyType := statement.Ed25519
+	var keyType statement.KeyType
 	cmd := &cobra.Command{
 		Use:   "keygen NAME",
 		Short: "create a custodian's key and a printable card",
@@ -53,9 +54,9 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 
 			var key statement.Key
 			if security {
-				key, err = makeSecurityKey(cmd.Context(), env, name, file, keyType)
+				key, err = makeSecurityKey(cmd.Context(), env, name, file, cmp.Or(keyType, statement.Ed25519))
 			} else {
-				key, err = makeKeyFile(cmd.Context(), env, name, file, keyType, bare)
+				key, err = makeKeyFile(cmd.Context(), env, name, file, cmp.Or(keyType, statement.P384), bare)
 			}
 			if err == nil {
 				err = breakglasskit.WriteKeyCard(env, name, file, key)
@@ -72,7 +73,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 	cmd.Flags().BoolVar(&security, "security-key", false,
 		"keep the secret in the plugged-in security key, protected by its PIN and a touch")
 	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "do not encrypt the key; anyone who has the file can use it")
-	cmd.Flags().Var(&keyType, "key-type", "the key `TYPE`: ed25519, or ecdsa for hosts in FIPS mode")
+	cmd.Flags().Var(&keyType, "key-type", "the key `TYPE`: ecdsa (the default, except in a security key) or ed25519")
 	cmd.Flags().StringVar(&out, "out", "", "write the private key to `FILE`, or into that directory, with the other two files beside it")
 	cmd.MarkFlagsMutuallyExclusive("security-key", "no-passphrase")
 	return cmd
@@ -155,7 +156,7 @@ func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianNam
 	}
 
 	env.Term.Info("enter the security key's PIN, then touch it")
-	_, err := env.Keys("").Keygen(ctx, true, nil, "-q", "-t", string(keyType)+"-sk", "-O", "verify-required",
+	_, err := env.Keys("").Keygen(ctx, true, nil, "-q", "-t", keyType.Flag()+"-sk", "-O", "verify-required",
 		"-O", "application=ssh:break-glass", "-N", "", "-C", "break-glass "+string(name), "-f", file)
 	if err != nil {
 		return "", cli.Invalid(keys.KeygenHint(err, "plug in a FIDO2 security key that has a PIN, or omit --security-key"),

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
@@ -42,20 +43,20 @@ func backupCommand(env *cli.Env) *cobra.Command {
 keep running, and verified in the same way as by pim-ssh audit verify. You must be an operator or an
 auditor.
 
-The backup is encrypted to the public keys given with --to. Create one with --new-key or age-keygen,
-and do not store it on the brokers. A backup does not contain the brokers' private keys. If the
+The backup is encrypted to the public keys given with --to. Create one with --new-key or audit
+keygen, and keep it off the brokers. A backup does not contain the brokers' private keys. If the
 brokers have dropped archived events, it contains only their archive snapshot, so keep the archive.
 
 If you give a directory, backups are incremental: each run adds one part with the new events. When
 necessary it starts a new series of parts and lists the older files that are no longer needed. It
 never deletes files.`,
 		Example: `  # Create a key once, and keep backup.key somewhere safe
-  age-keygen -o ~/backup.key
+  pim-ssh audit keygen ~/backup.key > backup.pub
 
-  pim-ssh cluster backup pim-ssh-2026-11-23 --to "$(age-keygen -y ~/backup.key)"
+  pim-ssh cluster backup pim-ssh-2026-11-23 --to "$(cat backup.pub)"
 
   # Add only the new events to a directory
-  pim-ssh cluster backup /backups/pim-ssh/ --to "$(age-keygen -y ~/backup.key)"`,
+  pim-ssh cluster backup /backups/pim-ssh/ --to "$(cat backup.pub)"`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if out != "" && len(args) > 0 {
 				return cli.Usage(backupHint, "give the backup's location either as an argument or with --out, not both")
@@ -74,6 +75,9 @@ never deletes files.`,
 				// file, so after a later failure the same command could not be repeated.
 				if _, err := connectToBackUp(cmd.Context(), env); err != nil {
 					return err
+				}
+				if slices.ContainsFunc(to, func(key string) bool { return !agekey.IsHybrid(key) }) {
+					return cli.Usage("leave out --to, or give it a key from pim-ssh audit keygen", "%v", agekey.ErrMixed)
 				}
 				recipient, err := createBackupKey(env, newKey)
 				if err != nil {
@@ -104,7 +108,7 @@ func createBackupKey(env *cli.Env, path string) (policy.Recipient, error) {
 	}
 	if err == nil {
 		env.Term.Warn("created %s: store it away from the brokers and the backups, because you cannot restore without it. "+
-			"For later backups, use: --to %s", path, recipient)
+			"For later backups, give --to the public key in its first line", path)
 	}
 	return recipient, err
 }
@@ -125,7 +129,7 @@ type backupJSON struct {
 }
 
 func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) error {
-	keys, err := backup.ParseKeys(to)
+	keys, err := agekey.Parse(to...)
 	if err != nil || len(keys) == 0 {
 		return cli.Usage(backupHint, "%v", cmp.Or(err, errors.New("backups are always encrypted, so --to KEY is required")))
 	}

@@ -12,7 +12,7 @@ func Command(env *cli.Env) *cobra.Command {
 		Use:   "cluster",
 		Short: "check, change, back up and restore the broker cluster",
 		Example: `  pim-ssh cluster status
-  pim-ssh cluster backup /backups/pim-ssh/ --to "$(age-keygen -y backup.key)"`,
+  pim-ssh cluster backup /backups/pim-ssh/ --to "$(cat backup.pub)"`,
 	}
 	cmd.AddCommand(statusCommand(env), addCommand(env), removeCommand(env), rulesCommand(env), backupCommand(env),
 		restoreCommand(env))

@@ -16,7 +16,6 @@ import (
 	"strings"
 
 	"filippo.io/age"
-	"filippo.io/age/agessh"
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
@@ -28,6 +27,7 @@ import (
 	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/fsm"
+	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/blocklist"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -335,14 +335,9 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 		return err
 	}
 
-	var to []age.Recipient
-	for _, name := range r.brokers() {
-		//lint:ignore SA1019 Brokers' identities are SSH keys.
-		recipient, err := agessh.ParseRecipient(string(r.Policy().Brokers[name].Identity))
-		if err != nil {
-			return cli.Invalid("", "cannot encrypt to the key of broker %s: %v", name, err)
-		}
-		to = append(to, recipient)
+	to, err := totp.AgeRecipients(r.Policy())
+	if err != nil {
+		return err
 	}
 
 	tree := tiles.TreeAfter(r.backup.From.Edge(), nil)

@@ -27,9 +27,13 @@ var template string
 func firstPolicy(b *api.InvitedBroker, admin statement.Person, key, recovery statement.Key) []byte {
 	word := policyfile.Word[statement.Key]
 	listed := b.Entry()
+	log := word(listed.Log)
+	if listed.Seal != "" {
+		log += "\n    seal: " + string(listed.Seal)
+	}
 	return []byte(strings.NewReplacer("@admin@", policyfile.Word(admin), "@key@", word(key), "@recovery@", word(recovery),
 		"@broker@", policyfile.Word(b.Name), "@address@", policyfile.Word(listed.Address),
-		"@identity@", word(listed.Identity), "@ca@", word(listed.CA), "@log@", word(listed.Log)).Replace(template))
+		"@identity@", word(listed.Identity), "@ca@", word(listed.CA), "@log@", log).Replace(template))
 }
 
 // sign signs a policy.yaml as the first revision.

@@ -162,13 +162,12 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 		return nil, err
 	}
 
-	own, err := r.Keys("").Own(ctx, keys.Wanted{Name: r.key, NoPassphrase: r.yes})
+	// sshd checks both keys, so their type follows the broker's CA.
+	alone := &policy.Document{V: policy.Version, Brokers: map[statement.BrokerName]policy.Broker{b.Name: b.Entry()}}
+	own, err := r.Keys("").Own(ctx, keys.Wanted{Name: r.key, NoPassphrase: r.yes, Policy: alone})
 	if err != nil {
 		return nil, err
 	}
-	alone := policy.Document{Brokers: map[statement.BrokerName]policy.Broker{b.Name: b.Entry()}}
-	// Give the recovery key the same type as the deployment's grant keys. Always using Ed25519 would not work, because
-	// hosts in FIPS mode refuse it.
 	recovery, err := recoveryKey(ctx, r.Env, r.recoveryFile, alone.GrantKeyType())
 	if err != nil {
 		return nil, err

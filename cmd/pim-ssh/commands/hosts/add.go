@@ -333,8 +333,8 @@ func newHostJoinCode(ctx context.Context, c *cli.Connection, brokers *api.Client
 		return invite.Line{}, err
 	}
 
-	key := line.NewTokenKey()
-	if err := completeToken(c, &body, life, key); err != nil {
+	seed := line.NewTokenSeed()
+	if err := completeToken(c, &body, life, seed); err != nil {
 		return invite.Line{}, err
 	}
 	token, err := c.Sign(ctx, body, client.NoTouch)
@@ -342,7 +342,7 @@ func newHostJoinCode(ctx context.Context, c *cli.Connection, brokers *api.Client
 		return invite.Line{}, err
 	}
 
-	letter, err := invite.HostLetter{Key: key, Token: token}.Encode()
+	letter, err := invite.HostLetter{Seed: seed, Token: token}.Encode()
 	if err != nil {
 		return invite.Line{}, err
 	}

@@ -14,7 +14,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile"
@@ -72,10 +71,7 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags) error {
 	if err != nil {
 		return err
 	}
-	key, err := client.PublicKey(line.ProvisioningKey())
-	if err != nil {
-		return err
-	}
+	_, key := line.ProvisioningKey(c.Policy())
 
 	if proposed, isProposed := proposedPool(ctx, c, line); isProposed && len(wanted.Networks) == 0 {
 		wanted.Names = cmp.Or(wanted.Names, proposed.Names)

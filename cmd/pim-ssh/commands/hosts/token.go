@@ -3,7 +3,6 @@ package hosts
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"io/fs"
 	"os"
@@ -150,14 +149,14 @@ func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 	history := c.Chain().Export()
 	var files []tokenfile.File
 	for i, body := range bodies {
-		private, _, err := client.NewKey(c.Random)
+		seed, err := statement.NewSeed(c.Random)
 		if err != nil {
 			return nil, err
 		}
-		if err := completeToken(c, &bodies[i], life, private); err != nil {
+		if err := completeToken(c, &bodies[i], life, seed); err != nil {
 			return nil, err
 		}
-		files = append(files, tokenfile.File{Chain: history, Secret: private.Seed(), Name: body.Name})
+		files = append(files, tokenfile.File{Chain: history, Secret: seed, Name: body.Name})
 	}
 
 	if _, err := statement.BatchTokens(bodies); err != nil {
@@ -178,10 +177,9 @@ func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 }
 
 // completeToken prepares a host's enrolment token for signing. It sets the header, the expiry time, and the public half
-// of private, the key that the host uses once to enrol.
-func completeToken(c *cli.Connection, body *statement.HostToken, life statement.Seconds,
-	private ed25519.PrivateKey) (err error) {
-	if body.Key, err = client.PublicKey(private); err != nil {
+// of the key that the host derives from the seed, and uses once to enrol.
+func completeToken(c *cli.Connection, body *statement.HostToken, life statement.Seconds, seed []byte) (err error) {
+	if _, body.Key, err = c.Policy().KeyType().FromSeed(seed); err != nil {
 		return err
 	}
 	if body.Head, err = c.Head(statement.KindHostToken, life); err != nil {

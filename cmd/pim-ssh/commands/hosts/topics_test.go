@@ -12,10 +12,7 @@ import (
 
 func TestPoolJoinCodeIsRecognisedEvenInPrunedPolicyHistory(t *testing.T) {
 	var line invite.Line
-	key, err := statement.KeyOfPublic(line.ProvisioningKey().Public())
-	if err != nil {
-		t.Fatal(err)
-	}
+	_, key := line.ProvisioningKey(&policy.Document{})
 	topictest.Compare(brokertest.NewWithPools(t, nil).Deployment, func(c policy.Chain) any { return wasEverListed(c, line) },
 		topictest.Pool("app", func(p *policy.Pool) { p.Keys = []statement.Key{key} }))
 }

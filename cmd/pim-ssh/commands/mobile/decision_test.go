@@ -112,7 +112,7 @@ func TestMobileApprovalNeedsReasonAndTOTPCodeIfRoleRequiresThem(t *testing.T) {
 	})
 	seed := must(totp.Generate(rand.Reader, "bob"))
 	s.file(s.Sign(statement.Factor{Head: s.Head(statement.KindFactor, "bob"), Action: statement.EnrolFactor,
-		Sealed: must(totp.Seal(seed, s.Chain.Current().Brokers["b1"].Identity)), First: codeAt(seed, s.clock())}, "bob"))
+		Sealed: must(totp.Seal(seed, s.Chain.Current())), First: codeAt(seed, s.clock())}, "bob"))
 	_, link := s.fileRequest("db-admin", "INC-42 replica lag")
 	s.passed.Add(90)
 	bob := s.signedIn("bob")

@@ -145,7 +145,7 @@ func chooseStewards(people, named []string) ([]string, error) {
 func readBrokers(path string) ([]string, error) {
 	if path == "" {
 		return []string{
-			`b1: {address: "b1:7443", identity: "ssh-ed25519 …", ca: "ssh-ed25519 …", log: "ssh-ed25519 …"}`}, nil
+			`b1: {address: "b1:7443", identity: "ssh-mldsa-44 …", ca: "ecdsa-sha2-nistp384 …", log: "ssh-mldsa-44 …", seal: "age1pq1…"}`}, nil
 	}
 
 	data, err := bounded.ReadFile(path)

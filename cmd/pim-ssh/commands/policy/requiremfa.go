@@ -37,7 +37,7 @@ func requireMFACommand(env *cli.Env) *cobra.Command {
 				factor = policy.SecurityKeyTouch
 				touch = client.Touched
 			}
-			outcome, err := requireMFA(ctx, c, flags, factor, keys.Wanted{Name: key, Touch: touch})
+			outcome, err := requireMFA(ctx, c, flags, factor, keys.Wanted{Name: key, Touch: touch, Policy: c.Policy()})
 			if err != nil {
 				return err
 			}

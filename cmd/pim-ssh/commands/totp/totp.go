@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/rules/totp"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -66,11 +65,6 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 		return err
 	}
 
-	var brokers []statement.Key
-	doc := c.Policy()
-	for _, name := range lists.SortedKeys(doc.Brokers) {
-		brokers = append(brokers, doc.Brokers[name].Identity)
-	}
 	old, err := askOldCode(ctx, c, old)
 	if err != nil {
 		return err
@@ -80,7 +74,7 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 	if err != nil {
 		return err
 	}
-	sealed, err := totp.Seal(seed, brokers...)
+	sealed, err := totp.Seal(seed, c.Policy())
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func collectCertificate(ctx context.Context, c *cli.Connection, r client.Request
 	}
 
 	key, _ := statement.KeyOfPublic(private.Public())
-	if key.Type() != c.Policy().GrantKeyType().Algorithm() || !slices.Contains(r.Grant.Keys, key) {
+	if !key.Is(c.Policy().GrantKeyType()) || !slices.Contains(r.Grant.Keys, key) {
 		c.Term.Warn("the certificate requires a new key, which you must sign for; run: pim-ssh access cert %s", cli.ShortID(r.GrantID()))
 		return false
 	}

@@ -1,7 +1,7 @@
 package clitest
 
 import (
-	"crypto/ed25519"
+	"crypto"
 	"io"
 	"net"
 	"os/exec"
@@ -17,7 +17,7 @@ import (
 )
 
 // RunSSHAgent starts a real ssh-agent with its socket in dir, and loads the keys into it. The caller must call stop.
-func RunSSHAgent(dir string, keys ...ed25519.PrivateKey) (socket string, stop func(), err error) {
+func RunSSHAgent[K crypto.Signer](dir string, keys ...K) (socket string, stop func(), err error) {
 	socket = filepath.Join(dir, "agent")
 	cmd := exec.Command("ssh-agent", "-D", "-a", socket)
 	if err := cmd.Start(); err != nil {

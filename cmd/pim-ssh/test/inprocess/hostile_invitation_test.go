@@ -2,7 +2,8 @@ package inprocess
 
 import (
 	"bytes"
-	"crypto/ed25519"
+	"crypto"
+	"crypto/mldsa"
 	"crypto/rand"
 	"crypto/tls"
 	"fmt"
@@ -38,7 +39,7 @@ type proxiedBroker struct {
 	dave       *clitest.User
 	policyFile string
 	chain      policy.Chain
-	identity   ed25519.PrivateKey
+	identity   crypto.Signer
 	genuine    []byte // the broker's own certificate; it would treat any other with its key as a clone
 	shown      atomic.Pointer[tls.Config]
 	lies       atomic.Pointer[map[string]any] // forged responses to GET requests, by path prefix
@@ -58,9 +59,8 @@ func startProxiedBroker(t *testing.T) *proxiedBroker {
 
 	p.chain, err = client.ReadChain(p.read(filepath.Join(dir, "chain")))
 	p.must(err)
-	identity, err := ssh.ParseRawPrivateKey(p.read(filepath.Join(dir, "broker", "identity")))
+	p.identity, err = statement.ParsePrivateKey(p.read(filepath.Join(dir, "broker", "identity")))
 	p.must(err)
-	p.identity = *identity.(*ed25519.PrivateKey)
 	listener, err := net.Listen("tcp", p.chain.Current().Brokers["dev"].Address)
 	p.must(err)
 	port, err := ports.Reserve()
@@ -69,7 +69,7 @@ func startProxiedBroker(t *testing.T) *proxiedBroker {
 	p.must(os.WriteFile(config, fmt.Appendf(nil, "dir: %s/broker\nlisten: 127.0.0.1:%s\n", dir, port), 0o600))
 	p.runBroker("run", "--config", config)
 	p.must(clitest.WaitFor(func() bool {
-		p.genuine, err = api.Probe(t.Context(), nil, policy.Broker{Address: "127.0.0.1:" + port, Identity: clitest.PublicKey(t, p.identity)})
+		p.genuine, err = api.Probe(t.Context(), nil, policy.Broker{Address: "127.0.0.1:" + port, Identity: p.chain.Current().Brokers["dev"].Identity})
 		return err == nil
 	}))
 
@@ -99,7 +99,7 @@ func (p *proxiedBroker) proxyTo(address string) http.Handler {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: address})
 	proxy.ErrorLog = quietLog()
 	proxy.Transport = &http.Transport{DisableKeepAlives: true,
-		TLSClientConfig: api.ClientTLS(api.ProtocolHTTP, []statement.Key{clitest.PublicKey(p.t, p.identity)}, nil)}
+		TLSClientConfig: api.ClientTLS(api.ProtocolHTTP, []statement.Key{p.chain.Current().Brokers["dev"].Identity}, nil)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		seen, _ := httputil.DumpRequest(r, true)
 		if secret := p.secret.Load(); secret != nil && bytes.Contains(seen, *secret) {
@@ -116,10 +116,10 @@ func (p *proxiedBroker) proxyTo(address string) http.Handler {
 }
 
 // configure sets the identity key that the proxy presents to new connections, and its forged responses.
-func (p *proxiedBroker) configure(identity ed25519.PrivateKey, lies map[string]any) {
+func (p *proxiedBroker) configure(identity crypto.Signer, lies map[string]any) {
 	own, err := api.SelfSigned(rand.Reader, identity)
 	p.must(err)
-	if identity.Equal(p.identity) {
+	if _, isReal := identity.(*mldsa.PrivateKey); isReal {
 		own.Certificate = [][]byte{p.genuine}
 	}
 	p.shown.Store(api.ServerTLS(own, func() []statement.Key { return nil }))
@@ -172,7 +172,7 @@ func (p *proxiedBroker) reply(u *clitest.User, line invite.Line) string {
 		_, stderr, _ := u.Run("login", line.Text(), "--timeout", "1s")
 		return strings.Contains(stderr, "invited you as")
 	}))
-	return strings.Fields(string(p.read(filepath.Join(u.Env["HOME"], ".ssh", "id_ed25519.pub"))))[1]
+	return strings.Fields(string(p.read(filepath.Join(u.Env["HOME"], ".ssh", "id_ecdsa.pub"))))[1]
 }
 
 func (p *proxiedBroker) wantNotJoined(u *clitest.User) {
@@ -213,7 +213,7 @@ func TestManInTheMiddleCannotSwapInvitedUsersKeyOrPolicy(t *testing.T) {
 
 	// Neither the network nor the broker can show her another policy.
 	foreign := map[string]any{"/v1/policy?after=0": api.Policies{Policies: []statement.Proof{p.forged(policy.Chain{}, mallory)}}}
-	for _, identity := range []ed25519.PrivateKey{clitest.NewKey(t), p.identity} {
+	for _, identity := range []crypto.Signer{clitest.NewKey(t), p.identity} {
 		p.configure(identity, foreign)
 		p.want(hana, 3, "did not send the policy that this join code names", "login", line.Text(), "--timeout", "1m")
 	}
@@ -237,7 +237,7 @@ func TestManInTheMiddleCannotSwapInvitedUsersKeyOrPolicy(t *testing.T) {
 	p.add("hana", 69, "key is not in the policy")
 
 	// She does not follow a revision that the stewards did not sign, although it lists her.
-	revisions := []statement.Proof{p.chain.Proofs()[0], p.forged(p.chain, statement.Key("ssh-ed25519 "+key))}
+	revisions := []statement.Proof{p.chain.Proofs()[0], p.forged(p.chain, statement.Key("ecdsa-sha2-nistp384 "+key))}
 	p.configure(p.identity, map[string]any{"/v1/policy": api.Policies{Policies: revisions}})
 	p.want(hana, 3, "revision 2", "login", line.Text(), "--timeout", "1m")
 

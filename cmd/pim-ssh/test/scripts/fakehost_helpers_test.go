@@ -2,7 +2,6 @@ package scripts
 
 import (
 	"context"
-	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json/v2"
@@ -80,7 +79,7 @@ func (s *script) enrol(ts *testscript.TestScript, neg bool, args []string) {
 	opened, err := statement.Open(file.Token)
 	ts.Check(err)
 	token := opened.Body.(statement.HostToken)
-	once, err := ssh.NewSignerFromKey(seedKey(file.Secret))
+	once, err := token.Key.SignerFromSeed(file.Secret)
 	ts.Check(err)
 	identity, err := newIdentityKey(filepath.Join(s.work, strings.Join(args[1:], ".")+".identity"))
 	ts.Check(err)
@@ -147,11 +146,10 @@ func (s *script) reportOldRelease(ts *testscript.TestScript, _ bool, args []stri
 }
 
 func (s *script) sendState(ts *testscript.TestScript, hostKey string, state hoststate.State) {
-	identity, err := ssh.ParseRawPrivateKey([]byte(ts.ReadFile(hostKey + ".identity")))
+	identity, err := statement.ParsePrivateKey([]byte(ts.ReadFile(hostKey + ".identity")))
 	ts.Check(err)
 	anyHost := slices.Collect(maps.Values(s.hosts))[0] // they all know the same brokers
-	brokers, err := api.NewClient(api.Config{Policy: anyHost.chain.Current(),
-		Identity: *identity.(*ed25519.PrivateKey)})
+	brokers, err := api.NewClient(api.Config{Policy: anyHost.chain.Current(), Identity: identity})
 	ts.Check(err)
 	ctx, stop := context.WithCancel(context.Background())
 	s.stops = append(s.stops, stop)
@@ -179,8 +177,6 @@ func publicKeyIn(ts *testscript.TestScript, path string) statement.Key {
 	ts.Check(err)
 	return key
 }
-
-func seedKey(seed []byte) ed25519.PrivateKey { return ed25519.NewKeyFromSeed(seed) }
 
 // newIdentityKey generates a host's identity key and saves it at path.
 func newIdentityKey(path string) (ssh.Signer, error) {

@@ -1,10 +1,11 @@
 package scripts
 
 import (
+	"crypto/rand"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,6 +17,7 @@ import (
 	"pim-ssh/broker/policyfile"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
+	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
 )
 
@@ -34,12 +36,12 @@ func (s *script) bootstrapOld(ts *testscript.TestScript, args []string) statemen
 	stored, err := os.ReadDir(filepath.Join(dev, "broker"))
 	ts.Check(err)
 	for _, file := range stored {
-		if !slices.Contains([]string{"name", "identity", "ca", "log"}, file.Name()) {
-			ts.Check(os.RemoveAll(filepath.Join(dev, "broker", file.Name())))
-		}
+		ts.Check(os.RemoveAll(filepath.Join(dev, "broker", file.Name())))
 	}
+	ts.Check(os.RemoveAll(filepath.Join(dev, "hosts")))
 
 	path := append(args, filepath.Join(dev, "policy.yaml"))[0]
+	s.useOldKeyTypes(ts, dev, path)
 	file, err := policyfile.Parse(path, []byte(ts.ReadFile(path)))
 	ts.Check(err)
 	file.Document.V = file.Document.MinVersion()
@@ -56,6 +58,35 @@ func (s *script) bootstrapOld(ts *testscript.TestScript, args []string) statemen
 	ts.Check(os.WriteFile(ts.Getenv("CHAIN"), chain, 0o600))
 	ts.Check(ts.Exec(ts.Getenv("BROKERD"), "bootstrap", ts.Getenv("CHAIN"), "--dir", filepath.Join(dev, "broker")))
 	return first
+}
+
+// useOldKeyTypes gives the broker and the trial's users Ed25519 keys, and puts those into a policy.yaml and the trial's own.
+func (s *script) useOldKeyTypes(ts *testscript.TestScript, dev, path string) {
+	own := filepath.Join(dev, "policy.yaml")
+	doc, err := policyfile.Read(own, []byte(ts.ReadFile(own)))
+	ts.Check(err)
+	newKey := func(file string) string {
+		ts.Check(os.RemoveAll(file))
+		key, err := signer.Generate(rand.Reader, statement.Ed25519, file, "", "")
+		ts.Check(err)
+		return string(key)
+	}
+
+	b := doc.Brokers["dev"]
+	ts.Check(os.WriteFile(filepath.Join(dev, "broker", "name"), []byte("dev\n"), 0o600))
+	changes := []string{`, seal: "` + string(b.Seal) + `"`, "", `, "seal": "` + string(b.Seal) + `"`, "", ", seal: " + string(b.Seal), ""}
+	for file, key := range map[string]statement.Key{"identity": b.Identity, "ca": b.CA, "log": b.Log} {
+		changes = append(changes, string(key), newKey(filepath.Join(dev, "broker", file)))
+	}
+	for person, entry := range doc.People {
+		file := filepath.Join(s.keys, string(person))
+		key := newKey(file)
+		ts.Check(os.WriteFile(file+".pub", []byte(key+" "+string(person)+"\n"), 0o600))
+		changes = append(changes, string(entry.Keys[0]), key)
+	}
+	for _, file := range []string{own, path} {
+		ts.Check(os.WriteFile(ts.MkAbs(file), []byte(strings.NewReplacer(changes...).Replace(ts.ReadFile(file))), 0o600))
+	}
 }
 
 // oldRules implements "oldrules N". It is like olddeployment, but the deployment also starts with that rules version,

@@ -3,7 +3,6 @@ package scripts
 import (
 	"context"
 	"crypto"
-	"crypto/ed25519"
 	"crypto/rand"
 	"os"
 	"path/filepath"
@@ -58,9 +57,9 @@ func (s *script) session(ts *testscript.TestScript, _ bool, args []string) {
 	if h.Session == "unrecorded" {
 		return
 	}
-	key, err := ssh.ParseRawPrivateKey([]byte(ts.ReadFile("hostkey.pub.identity")))
+	key, err := statement.ParsePrivateKey([]byte(ts.ReadFile("hostkey.pub.identity")))
 	ts.Check(err)
-	client, err := api.NewClient(api.Config{Policy: host.chain.Current(), Identity: *key.(*ed25519.PrivateKey)})
+	client, err := api.NewClient(api.Config{Policy: host.chain.Current(), Identity: key})
 	ts.Check(err)
 	defer client.Close()
 	events := recording.NewEvent(0, recording.Begin{Columns: 80, Rows: 24}).Append(nil)

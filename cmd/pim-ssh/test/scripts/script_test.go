@@ -2,7 +2,6 @@ package scripts
 
 import (
 	"bytes"
-	"crypto/ed25519"
 	"encoding/json/v2"
 	"errors"
 	"os"
@@ -19,7 +18,6 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
-	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
@@ -272,11 +270,11 @@ func (s *script) as(ts *testscript.TestScript, _ bool, args []string) {
 func (s *script) sshAgent(ts *testscript.TestScript, person string) string {
 	data, err := os.ReadFile(filepath.Join(s.keys, person))
 	ts.Check(err)
-	parsed, err := ssh.ParseRawPrivateKey(data)
+	parsed, err := statement.ParsePrivateKey(data)
 	ts.Check(err)
 	dir, err := os.MkdirTemp("", "pim-agent")
 	ts.Check(err)
-	socket, stop, err := clitest.RunSSHAgent(dir, *parsed.(*ed25519.PrivateKey))
+	socket, stop, err := clitest.RunSSHAgent(dir, parsed)
 	ts.Check(err)
 	s.stops = append(s.stops, func() {
 		stop()

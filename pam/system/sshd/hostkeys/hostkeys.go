@@ -50,7 +50,7 @@ func (h *Reader) fileStates() map[string]system.FileState {
 }
 
 // ErrNoKey means that sshd has no host key of a type that signed messages support.
-var ErrNoKey = errors.New("sshd has no Ed25519, ECDSA P-256 or RSA host key")
+var ErrNoKey = errors.New("sshd has no ECDSA, Ed25519, RSA or ssh-mldsa44-ed25519 host key")
 
 // Read returns the keys, sorted. It leaves out key types that signed messages do not support.
 func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
@@ -120,7 +120,8 @@ func (h *Reader) keyFiles(ctx context.Context) ([]string, error) {
 		}
 	}
 	if files == nil {
-		files = []string{"/etc/ssh/ssh_host_rsa_key", "/etc/ssh/ssh_host_ecdsa_key", "/etc/ssh/ssh_host_ed25519_key"}
+		files = []string{"/etc/ssh/ssh_host_rsa_key", "/etc/ssh/ssh_host_ecdsa_key", "/etc/ssh/ssh_host_ed25519_key",
+			"/etc/ssh/ssh_host_mldsa44_ed25519_key"}
 	}
 	return files, err
 }

@@ -11,7 +11,8 @@
       ansible.builtin.command:
         argv: >-
           {{ ['pim-brokerd', 'init', '--name', pim_ssh_broker_name, '--address', pim_ssh_broker_address]
-          + (['--ca-type', pim_ssh_ca_type] if pim_ssh_ca_type else []) }}
+          + (['--ca-type', pim_ssh_ca_type] if pim_ssh_ca_type else [])
+          + (['--policy-version', pim_ssh_policy_version | string] if pim_ssh_policy_version else []) }}
       register: pim_ssh_keys
       changed_when: false # new keys change the line below
 
