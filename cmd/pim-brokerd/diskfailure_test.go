@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -62,13 +63,14 @@ func TestBrokerExitsAtOnceWhenDiskFails(t *testing.T) {
 	if code := b.cmd.ProcessState.ExitCode(); err == nil || code <= 0 {
 		t.Errorf("it ended with %d, %v", code, err)
 	}
-	if said := b.output.String(); !strings.Contains(said, "the disk failed: input/output error") {
+	// Either raft's log or the history file can be the first to sync, and only the second adds its path.
+	cause := regexp.MustCompile("the disk failed: .*input/output error")
+	if said := b.output.String(); !cause.MatchString(said) {
 		t.Errorf("it says\n%s", said)
 	}
 	again := brokerd(t.Context(), "run", "--config", b.config)
 	out, err := again.CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "the disk failed: input/output error") ||
-		!strings.Contains(string(out), "run pim-brokerd quarantine") {
+	if err == nil || !cause.Match(out) || !strings.Contains(string(out), "run pim-brokerd quarantine") {
 		t.Errorf("the next start ends with %v and says\n%s", err, out)
 	}
 	if err := r.shows(r.as("alice"), answer); err != nil {
