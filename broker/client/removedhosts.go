@@ -62,6 +62,7 @@ func (m *hostMerge) applyRemoval(proof *statement.Proof) {
 	if host := m.known[r.Name]; host.Enrolment.Identity == r.Identity {
 		host.removal = proof
 		m.known[r.Name] = host
+		former.Replaced = host.Token.Replaces
 		former.Pool = host.Token.Pool
 		former.Labels = host.Token.Labels
 		former.Addresses = host.Token.Addresses

@@ -32,12 +32,12 @@ const (
 // Namespace returns the SSHSIG namespace of this kind, so that a signature is never valid for another kind.
 func (k Kind) Namespace() string { return string(k) + "@pim-ssh" }
 
-// signatures returns how many signatures a message of this kind must have, and how many more it may have. Only a
-// restore may have more, because custodians can add theirs to the operator's.
+// signatures returns how many signatures a message of this kind must have, and how many more it may have. Custodians
+// can add theirs to a restore, and a machine's former identity adds its own to an enrolment.
 func (k Kind) signatures() (required, optional int) {
 	switch k {
 	case KindEnrolment:
-		return 2, 0
+		return 2, 1
 	case KindRestore:
 		return 1, MaxSignatures - 1
 	default:

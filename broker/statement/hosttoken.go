@@ -20,6 +20,9 @@ type HostToken struct {
 	Pool PoolName `json:"pool,omitzero"`
 	// Admitted is when the machine got its first token, if this token is a later one. Use AdmittedAt to read it.
 	Admitted Time `json:"admitted,omitzero"`
+	// Replaces is set if the token gives an enrolled machine a new identity. It is the machine's present identity, which
+	// must sign the enrolment too. It requires rules version 11.
+	Replaces Key `json:"replaces,omitzero"`
 
 	// Batch is set if the operator signed many tokens at once, by signing the root of their Merkle tree (see
 	// BatchTokens). It holds the sibling hashes on the path from this token to that root. It requires rules version 8.
@@ -50,6 +53,10 @@ func (t HostToken) AdmittedAt() Time { return cmp.Or(t.Admitted, t.Created) }
 
 func (t HostToken) checkPool() error {
 	switch {
+	case t.Replaces != "" && (t.Pool != "" || !t.SignIn.IsZero()):
+		return errors.New("replaces: not allowed for a host in a pool")
+	case t.Replaces != "":
+		return firstError(checkParses("replaces", t.Replaces, ForHost.Parse), checkBetween("admitted", t.Admitted, 1, t.Created))
 	case t.Pool == "" && (t.Admitted != 0 || !t.SignIn.IsZero()):
 		return errors.New("only a pool's token may have the fields admitted and sign_in")
 	case t.Pool == "":

@@ -20,7 +20,13 @@ func Sign(b Body, signers ...ssh.Signer) (Proof, error) {
 	if err != nil {
 		return Proof{}, err
 	}
-	if _, err := open(p, decodeAny); err != nil {
+	// The new types are slow to verify and have no flags to check, so leave their signatures to the receiver.
+	if required, _ := b.kind().signatures(); required == 1 && len(signers) == 1 && textOf(signers[0].PublicKey()).IsNewType() {
+		_, err = decodeAny(payload)
+	} else {
+		_, err = open(p, decodeAny)
+	}
+	if err != nil {
 		return Proof{}, err
 	}
 	return p, nil

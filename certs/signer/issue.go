@@ -72,6 +72,9 @@ func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 	}
 
 	line := ssh.MarshalAuthorizedKey(cert)
+	if _, isFile := ca.(p384File); isFile {
+		return line, nil
+	}
 	again, err := certs.Parse(line)
 	if err != nil {
 		return nil, err

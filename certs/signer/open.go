@@ -73,8 +73,14 @@ func parse(path string, text []byte) (ssh.Signer, error) {
 	if private, is := raw.(*mldsa.PrivateKey); is {
 		return seeded{s, private}, nil
 	}
+	if s.PublicKey().Type() == ssh.KeyAlgoECDSA384 {
+		return p384File{s}, nil
+	}
 	return s, nil
 }
+
+// p384File is a key whose signatures are slow to verify and, unlike an ssh-agent's, need no check.
+type p384File struct{ ssh.Signer }
 
 // seeded is an ML-DSA key that can also sign for witnesses; see logtree.SignForWitnesses.
 type seeded struct {

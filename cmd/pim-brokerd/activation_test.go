@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -24,6 +27,8 @@ type load struct {
 	clients [64]*api.Client // each has its own connection
 	next    atomic.Int64
 	granted chan heldGrant // active grants that can still get more certificates
+
+	grantKey ssh.Signer // if nil, grants are for the user's own key
 
 	sessions [brokertest.LoadUsers]statement.Proof // one SSO session for each SSO user
 }
@@ -76,7 +81,7 @@ func (l *load) activateFor(at *api.Client, g heldGrant, n int) error {
 	ctx := l.t.Context()
 	d := l.deployment
 	asker := g.holder
-	asked := d.SignRequest(asker, brokertest.LoadRole(n), "web1", 3600, d.Keys[asker], nil)
+	asked := d.SignRequest(asker, brokertest.LoadRole(n), "web1", 3600, cmp.Or(l.grantKey, d.Keys[asker]), nil)
 	if _, err := at.Submit(ctx, asked); err != nil {
 		return err
 	}

@@ -190,7 +190,7 @@ func TestOneSurvivorOfThreeBecomesAClusterAgain(t *testing.T) {
 
 	oldAddress := b1.address
 	b1.renumber()
-	editor := fmt.Sprintf("sed -i '/^  b[23]: {/d; /^  b2:$/,+4d; s/%s/%s/'", regexp.QuoteMeta(oldAddress), b1.address)
+	editor := fmt.Sprintf("sed -i '/^  b[23]: {/d; /^  b2:$/,+5d; s/%s/%s/'", regexp.QuoteMeta(oldAddress), b1.address)
 	dave.followRunbook("Only one broker is left", "dave", "${EDITOR:-vi}", editor)
 	b1.kill()
 	secret, public := dave.ageKey()

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/lib/agekey"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
@@ -128,7 +129,7 @@ func signAuditLog(c config, found *storage.Salvaged, log ssh.Signer) (logtree.Si
 		return logtree.Signed{}, err
 	}
 
-	before, err := signedBefore(c.Dir, chain.Deployment(), log)
+	before, err := signedBefore(c.Dir, chain)
 	if err != nil {
 		return logtree.Signed{}, err
 	}
@@ -152,7 +153,7 @@ func signAuditLog(c config, found *storage.Salvaged, log ssh.Signer) (logtree.Si
 const endOfTime = statement.Time(1) << 40
 
 // signedBefore reads the newest checkpoint that this broker published, if it ever did.
-func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]verifylog.Seen, error) {
+func signedBefore(dir string, chain policy.Chain) ([]verifylog.Seen, error) {
 	text, err := os.ReadFile(filepath.Join(dir, auditLogDir, logtree.PathCheckpoint))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -161,11 +162,7 @@ func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]veri
 		return nil, err
 	}
 
-	own, err := statement.KeyOf(log.PublicKey())
-	if err != nil {
-		return nil, err
-	}
-	signed, err := logtree.Open(text, deployment, map[statement.BrokerName]statement.Key{"": own})
+	signed, err := verifylog.OpenCheckpoint(chain, text)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "pim-brokerd: the last checkpoint is damaged, so the backup was not compared with it: %v\n", err)
 		return nil, nil

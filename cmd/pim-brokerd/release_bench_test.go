@@ -41,6 +41,15 @@ func compilePrograms(b *testing.B, source string) programs {
 	return programs(dir)
 }
 
+func compileRelease(b *testing.B, commit string) programs {
+	source := b.TempDir()
+	unpack := exec.Command("sh", "-c", `git -c safe.directory='*' -C ../.. archive "$0" | tar -xC "$1"`, commit, source)
+	if out, err := unpack.CombinedOutput(); err != nil {
+		b.Fatalf("cannot unpack the release (in a shallow clone, run git fetch --unshallow): %v\n%s", err, out)
+	}
+	return compilePrograms(b, source)
+}
+
 // comparison runs this checkout and the release on the same work and the same data.
 type comparison struct {
 	current, released programs
@@ -52,12 +61,7 @@ func BenchmarkBesideRelease(b *testing.B) {
 	if *releaseShrink < 1 || *releaseShrink > 100 {
 		b.Fatal("-release.shrink must be between 1 and 100")
 	}
-	source := b.TempDir()
-	unpack := exec.Command("sh", "-c", `git -c safe.directory='*' -C ../.. archive "$0" | tar -xC "$1"`, releaseCommit, source)
-	if out, err := unpack.CombinedOutput(); err != nil {
-		b.Fatalf("cannot unpack the release (in a shallow clone, run git fetch --unshallow): %v\n%s", err, out)
-	}
-	c := comparison{compilePrograms(b, "../.."), compilePrograms(b, source), buildRusage(b)}
+	c := comparison{compilePrograms(b, "../.."), compileRelease(b, releaseCommit), buildRusage(b)}
 	b.Run("revisions", c.revisions)
 	b.Run("fleet", c.fleet)
 	b.Run("quarter", c.quarter)

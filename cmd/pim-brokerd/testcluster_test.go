@@ -111,6 +111,11 @@ func newTestClusterOf(t testing.TB, names []statement.BrokerName, dir, build str
 // bootstrapTestCluster returns brokers that are ready for their first start.
 func bootstrapTestCluster(t testing.TB, names []statement.BrokerName, dir, build string, change func(*policy.Document)) *testCluster {
 	t.Helper()
+	return bootstrapWithKeys(t, names, dir, build, oldKeys, change)
+}
+
+func bootstrapWithKeys(t testing.TB, names []statement.BrokerName, dir, build string, types keyTypes, change func(*policy.Document)) *testCluster {
+	t.Helper()
 	if test, is := t.(*testing.T); is {
 		test.Parallel()
 	}
@@ -119,7 +124,7 @@ func bootstrapTestCluster(t testing.TB, names []statement.BrokerName, dir, build
 	for _, name := range r.names {
 		b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: build,
 			output: &processOutput{}}
-		keys, err := prepareKeys(config{Dir: b.dir}.withDefaults(), name, oldKeys)
+		keys, err := prepareKeys(config{Dir: b.dir}.withDefaults(), name, types)
 		r.must(err)
 		keys.Address = b.address
 		listed[name] = keys

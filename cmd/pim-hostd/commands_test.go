@@ -71,7 +71,7 @@ func TestInvalidCommandLinesGetSpecificErrors(t *testing.T) {
 		{"", 2, "check-config"},
 		{"enroll --help", 0, "pim-hostd enrol TOKENFILE"},
 		{"enroll testdata/none.token", 1, "testdata/none.token: no such file"},
-		{"enrol testdata/none.token --key-type rot13", 1, "ecdsa"},
+		{"enrol testdata/none.token --key-type rot13", 2, "ecdsa"},
 		{"enrol", 2, "requires TOKENFILE or --pool"},
 		{"enrol --renew", 2, "--renew requires --pool"},
 		{"enrol --pool none.token", 2, "cannot be used with a token file"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"time"
 
@@ -60,6 +61,10 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	if err := enrolWithJoinCode(ctx, m, line, enforces); err != nil {
 		return joined{}, err
 	}
+	if next, isWaiting := m.NextEnrolment(line); isWaiting {
+		identity, err := storage.PublicKey(next.Identity)
+		return joined{next.Host.Name, next.Host.Labels, identity, doctor.Mode(), "pim-ssh host show " + string(next.Host.Name), true}, err
+	}
 	if err := awaitContact(ctx, m.AgentDir); err != nil {
 		return joined{}, err
 	}
@@ -85,7 +90,7 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	if err := withLock(ctx, func(ctx context.Context) error { return setMode(ctx, enforces, hasWayBack) }); err != nil {
 		return joined{}, err
 	}
-	return joined{host.Name, host.Labels, identity, doctor.Mode(), invite.SSHCommand(chain.Current(), host.Name, host.Labels)}, nil
+	return joined{host.Name, host.Labels, identity, doctor.Mode(), invite.SSHCommand(chain.Current(), host.Name, host.Labels), false}, nil
 }
 
 func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {
@@ -94,13 +99,20 @@ func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {
 		return nil, err
 	}
 	config.Proxy = cmp.Or(config.Proxy, os.Getenv("PIM_SSH_PROXY"))
-	m := &join.Machine{Uplink: config.uplink(), Broker: config.Broker, KeyType: keyType, Random: random, Log: program.NewLog(),
-		HostKeys: (&hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clock.Clock{Wall: time.Now, After: time.After}}
-	if m.AgentDir, err = openAgentDir(m.Log); err != nil {
+	log := program.NewLog()
+	agentDir, err := openAgentDir(log)
+	if err != nil {
 		return nil, err
 	}
-	m.ID, err = machineID()
+	id, err := machineID()
+	m := newJoinMachine(config, agentDir, id, log)
+	m.KeyType = keyType
 	return m, err
+}
+
+func newJoinMachine(config config, agentDir *storage.AgentDir, id statement.Hash, log *slog.Logger) *join.Machine {
+	return &join.Machine{AgentDir: agentDir, ID: id, Uplink: config.uplink(), Broker: config.Broker, Random: random, Log: log,
+		HostKeys: (&hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clock.Clock{Wall: time.Now, After: time.After}}
 }
 
 // enrolWithJoinCode fetches the invitation for a join code, checks the machine, writes host.yaml, enrols and starts the
@@ -125,6 +137,9 @@ func enrolWithJoinCode(ctx context.Context, m *join.Machine, line invite.Line, e
 		return err
 	}
 
+	if in.Replaces != nil {
+		return m.PrepareIdentity(in)
+	}
 	// A machine that joins a pool enrols even if the check shows that it cannot enforce. Otherwise it would never
 	// appear in the list of hosts, and no operator would notice it.
 	if err := checkBeforeJoining(ctx, enforces && in.Pool == ""); err != nil {

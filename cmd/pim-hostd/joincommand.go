@@ -78,14 +78,19 @@ type joined struct {
 	Identity statement.Key      `json:"identity"`
 	Mode     string             `json:"mode"` // the host's mode, as pim-hostd doctor prints it
 	Next     string             `json:"next"`
+
+	IsWaiting bool `json:"waiting,omitzero"` // the host keeps its old identity until its sessions have ended
 }
 
 func (j joined) print(asJSON bool) error {
 	if asJSON {
 		return printJSON(j)
 	}
-	fmt.Fprintf(os.Stderr, "\n%s has joined with the identity %s; next, on your own computer, run:\n", j.Name,
-		j.Identity.Fingerprint())
+	what := "%s has joined with the identity %s; next"
+	if j.IsWaiting {
+		what = "%s will switch to the identity %s once no session under a grant is open, including yours; to check that"
+	}
+	fmt.Fprintf(os.Stderr, "\n"+what+", on your own computer, run:\n", j.Name, j.Identity.Fingerprint())
 	_, err := fmt.Fprintln(stdout, j.Next)
 	return err
 }

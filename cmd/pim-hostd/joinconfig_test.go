@@ -40,7 +40,7 @@ func TestJoinOnlyAppendsToHostYAML(t *testing.T) {
 		{old: "{accept: []}", in: pool, err: "add these settings"},
 		{old: "acept: []", in: host, err: "acept"},
 	} {
-		got, err := configWith("host.yaml", []byte(c.old), c.in, statement.Ed25519, "")
+		got, err := configWith("host.yaml", []byte(c.old), c.in, "", "")
 		if got != c.want || (err == nil) != (c.err == "") || (err != nil && !strings.Contains(err.Error(), c.err)) {
 			t.Errorf("%q: got %q, %v", c.old, got, err)
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -31,6 +32,7 @@ import (
 	"pim-ssh/pam/follow"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hostd"
+	"pim-ssh/pam/join"
 	"pim-ssh/pam/recording/protocol"
 	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
@@ -129,6 +131,7 @@ func run(ctx context.Context) error {
 		}
 	}
 	clocks := clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}
+	pause := switchIdentity(ctx, newJoinMachine(config, m.agentDir, m.id, log))
 
 	l, err := ledger.Open(ledger.Config{
 		AgentDir:     m.agentDir,
@@ -279,8 +282,17 @@ func run(ctx context.Context) error {
 
 	notify(log, daemon.SdNotifyReady)
 	log.Info("serving", "host", l.Host().Name, "enforcing", l.IsEnforcing())
-	defer sendLastReports(d.Follower, log)
-	return d.Run(ctx, sockets, tasks...)
+	isSwitching := false
+	err = d.Run(ctx, sockets, append(tasks, func(ctx context.Context) {
+		if isSwitching = awaitSwitch(ctx, d, m.agentDir, pause); isSwitching {
+			stop() // systemd starts the agent again
+		}
+	})...)
+	sendLastReports(d.Follower, log)
+	if isSwitching && maySwitch(d, m.agentDir) { // a session may have begun meanwhile
+		return errors.Join(err, join.AllowSwitch(m.agentDir, d.Reporter.LastNumber()))
+	}
+	return err
 }
 
 // machine holds the facts about this host that run reads once, at startup.

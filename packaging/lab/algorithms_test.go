@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/test/wait"
 )
@@ -110,6 +113,56 @@ func TestGrantsAndBreakGlassWorkWithout256BitAlgorithms(t *testing.T) {
 	if got := s.onDesk(t, "dave", "cd kit; ssh -F ssh_config -i ../c1 -i ../c2 db1 sudo -n id -un"); got != "root" {
 		t.Errorf("custodians are %q", got)
 	}
+}
+
+// useCompositeKeys replaces the keys of alice and bob with composite ones, which create writes to ~/.ssh.
+func (s platformLab) useCompositeKeys(t *testing.T, create func(user string)) {
+	for _, user := range []string{"alice", "bob"} {
+		create(user)
+		old := strings.Join(strings.Fields(s.onDesk(t, user, "cat .ssh/id_ed25519.pub"))[:2], " ")
+		s.revise(t, old, strings.Join(strings.Fields(s.onDesk(t, user, "cat .ssh/id_mldsa44_ed25519.pub"))[:2], " "))
+		s.onDesk(t, user, "ssh-add -D; rm .ssh/id_ed25519*; pim-ssh login --no-sso --setup --key .ssh/id_mldsa44_ed25519")
+	}
+}
+
+// OpenSSH 9.2 can neither create nor use such keys, but only pim-ssh checks requests and approvals.
+func TestUsersWithCompositeKeysRequestAndApproveOnDebian12(t *testing.T) {
+	parallel(t)
+	s := platformLab{fullLab: fullLab{labtest.Up(t, "--hosts", "1")}}
+	s.useCompositeKeys(t, func(user string) {
+		key, path := signtest.NewType(ssh.KeyAlgoMLDSA44Ed25519, user), "/home/"+user+"/.ssh/id_mldsa44_ed25519"
+		s.Put(t, "desk", path, 0o600, key.PEM())
+		s.Put(t, "desk", path+".pub", 0o644, []byte(signtest.Public(key)+"\n"))
+		s.sh(t, "desk", "chown "+user+" "+path)
+	})
+	id := s.grant(t, "alice", "db-admin@db1", "1h", "bob")
+	s.awaitLogin(t)
+	s.pim(t, "alice", "cancel", id, "--wait", "1m").Ended(t)
+	s.pim(t, "frank", "audit", "verify").Want(t, 0)
+	s.root(t, "pim-hostd doctor")
+}
+
+func TestUserAndHostWithOnlyCompositeKeysWorkOnDebianTesting(t *testing.T) {
+	parallel(t)
+	s := platformLab{fullLab: fullLab{labtest.Up(t, "--hosts", "1", "--system", "db1=forky", "--system", "desk=forky")}}
+	const keygen = "ssh-keygen -q -t mldsa44-ed25519 -N '' -f "
+	s.root(t, "cd /etc/ssh; rm ssh_host_*; "+keygen+"ssh_host_mldsa44_ed25519_key; systemctl restart ssh")
+	s.sh(t, "desk", "rm /etc/ssh/ssh_known_hosts")
+	s.useCompositeKeys(t, func(user string) {
+		s.onDesk(t, user, keygen+".ssh/id_mldsa44_ed25519; ssh-add .ssh/id_mldsa44_ed25519")
+	})
+	s.Put(t, "db1", "/home/alice/.ssh/authorized_keys", 0o644, s.Get(t, "desk", "/home/alice/.ssh/id_mldsa44_ed25519.pub"))
+
+	s.grant(t, "alice", "db-admin@db1", "1h", "bob")
+	s.awaitLogin(t)
+	s.ssh(t, "alice", "alice@db1", "sudo -n systemctl restart postgresql").Want(t, 0)
+	s.root(t, "pim-hostd doctor")
+
+	s.pim(t, "dave", "block", "alice", "--why", "stolen").Want(t, 0)
+	ownLogin := []string{"ssh", "-F", "none", "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=no", "db1", "true"}
+	wait.Within(t, "db1 to refuse alice's key", timeout, func() bool { return s.As(t, "alice", ownLogin...).Code == 255 })
+	s.pim(t, "dave", "unblock", "alice", "--why", "found", "--yes").Want(t, 0)
+	wait.Within(t, "db1 to accept it again", timeout, func() bool { return s.As(t, "alice", ownLogin...).Code == 0 })
 }
 
 // awaitLogin waits until alice can log in as postgres on db1. Before each try she runs pim-ssh roles, which fetches the

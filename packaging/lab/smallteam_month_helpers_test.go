@@ -94,7 +94,7 @@ func (m *month) newComputer(t *testing.T, account string) func(script string) {
 		t.Helper()
 		m.ExecAs(t, "desk", account, "sh", "-ec", script).Want(t, 0)
 	}
-	run("mkdir -m 700 .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519")
+	run("mkdir -m 700 .ssh; ssh-keygen -q -t ecdsa -b 384 -N '' -f .ssh/id_ed25519")
 	m.give(t, "dave$", account+".keys", []byte(m.publicKey(t, account)))
 	return run
 }

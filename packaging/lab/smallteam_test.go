@@ -23,11 +23,16 @@ type team struct {
 const web2Machine = "h3"
 
 // TestSmallTeamGuideWorksIncludingLossOfLaptopAndBroker follows the quickstart and then small-team.md, on VMs that have
-// only a shared account. The team then works for a month, and loses a laptop and its broker.
+// only a shared account. The team then works for a month, and loses a laptop and its broker. No machine allows
+// a 256-bit curve.
 func TestSmallTeamGuideWorksIncludingLossOfLaptopAndBroker(t *testing.T) {
 	labtest.InstallTrees(t, "trixie") // it has Python, for Ansible
 	s := team{startCloudVM(t, "bookworm", "22", "--hosts", "3", "--idle", "--trixie", "web1", "--trixie", web2Machine), readGuide(t, smallTeam)}
 	s.sh(t, "desk", "sed -i 's/ "+web2Machine+"$/ web2/' /etc/hosts; rm /etc/ssh/ssh_known_hosts; install -d -o dave /media/usb")
+	s.forbid256BitOnDesk(t)
+	s.forbid256BitOnVM(t, "db1")
+	s.Put(t, "db1", "/home/admin/.ssh/authorized_keys", 0o644, s.Get(t, "desk", "/home/dave/.ssh/cloud.pub"))
+	s.sh(t, "db1", "rm /root/.ssh/authorized_keys /etc/ssh/ssh_known_hosts -f")
 	s.prepareVM(t, "web1")
 	s.followQuickstart(t)
 
@@ -67,6 +72,7 @@ func TestSmallTeamGuideWorksIncludingLossOfLaptopAndBroker(t *testing.T) {
 		},
 	})
 
+	runStep(t, "no file has a 256-bit key", s.wantNo256BitKey)
 	runStep(t, "an emergency on a host that cannot record", s.unrecordedEmergency)
 	runStep(t, "purging a host raises an alert", func(t *testing.T) {
 		s.useRole(t, "alice", "staging", "web1")
@@ -106,7 +112,7 @@ func (s team) prepareVM(t *testing.T, machine string) {
 	s.Renew(t, machine, "--bare")
 	s.givePackages(t, debs(t, filepath.Join(top, "build")), machine)
 	s.Exec(t, machine, "sh", "-ec", cloudImage, "sh", s.publicKey(t, "mallory")).Want(t, 0)
-	s.sh(t, machine, "rm /etc/ssh/ssh_host_*; ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key; systemctl restart ssh")
+	s.forbid256BitOnVM(t, machine)
 	s.sh(t, machine, "ip route add "+publicAddress+" dev host0; dpkg -i /home/admin/*.deb; "+setRootPassword)
 }
 

@@ -27,7 +27,7 @@ var (
 )
 
 // packageRelease extracts the source tree of a commit, builds its packages into build/, and returns the tree's path.
-func packageRelease(t *testing.T, commit string) string {
+func packageRelease(t testing.TB, commit string) string {
 	t.Helper()
 	source, err := os.MkdirTemp("/var/tmp", "pim-release") // TMPDIR may be in memory, and a lab's cache is large
 	if err != nil {
@@ -42,7 +42,7 @@ func packageRelease(t *testing.T, commit string) string {
 
 // copySystems copies our cached operating systems to the lab of an older source tree. Otherwise that lab would download
 // its own, and rebuild the packages, which needs git.
-func copySystems(t *testing.T, source string, systems ...string) {
+func copySystems(t testing.TB, source string, systems ...string) {
 	t.Helper()
 	labtest.InstallTrees(t, systems...)
 	for _, system := range systems {
@@ -52,7 +52,7 @@ func copySystems(t *testing.T, source string, systems ...string) {
 }
 
 // upRelease starts a lab with the packages and lab scripts of a released commit. The flags are those of `lab up`.
-func upRelease(t *testing.T, commit string, flags ...string) fullLab {
+func upRelease(t testing.TB, commit string, flags ...string) fullLab {
 	t.Helper()
 	source := packageRelease(t, commit)
 	copySystems(t, source, "bookworm")

@@ -77,12 +77,7 @@ func (f *Follower) CatchUp(ctx context.Context) bool {
 
 func (f *Follower) awaitList(ctx context.Context) bool {
 	settled := f.connection.dialNow(f.clock.Boot())
-	if settled == nil || !clock.Await(ctx, settled) {
-		return false
-	}
-	f.connection.mu.Lock()
-	defer f.connection.mu.Unlock()
-	return f.connection.synced
+	return settled != nil && clock.Await(ctx, settled) && f.IsSynced()
 }
 
 // dialNow requests an immediate connection attempt, and returns a channel that is closed when it succeeds or fails. It

@@ -16,8 +16,8 @@ import (
 // Run has returned, when nothing else creates reports. It gives up when ctx ends.
 func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(context.Context) bool) error {
 	ready := f.readiness.Load()
-	if !f.isInPool() || ready == nil || !f.connection.wasSynced() || !isPoweringOff(ctx) {
-		// If the last connection was not working (wasSynced), the brokers may have dropped this host from its pool.
+	if !f.isInPool() || ready == nil || !f.IsSynced() || !isPoweringOff(ctx) {
+		// If the last connection was not working (IsSynced), the brokers may have dropped this host from its pool.
 		// Sending now could lose reports, because a refused report is never sent again. So leave them queued.
 		return nil
 	}
@@ -29,7 +29,7 @@ func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(contex
 // list the host as enforcing forever.
 func (f *Follower) ReportRelease(ctx context.Context) error {
 	ready := f.readiness.Load()
-	if ready == nil || !f.connection.wasSynced() {
+	if ready == nil || !f.IsSynced() {
 		return nil
 	}
 	f.config.Reports.Flush()
@@ -77,9 +77,9 @@ func (f *Follower) awaitSent(ctx context.Context) error {
 	return nil
 }
 
-// wasSynced reports whether the host had a working connection to a broker at the moment when the Follower was stopped.
-func (c *connection) wasSynced() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.synced
+// IsSynced reports whether the host has a working connection to a broker, or had one when the Follower was stopped.
+func (f *Follower) IsSynced() bool {
+	f.connection.mu.Lock()
+	defer f.connection.mu.Unlock()
+	return f.connection.synced
 }

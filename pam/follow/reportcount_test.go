@@ -50,7 +50,7 @@ func startReady(t *testing.T, m *hosttest.Machine) (*testFollower, *hosttest.Scr
 	f.config.Reports.Flush()
 	wait.For(t, "a watch", func() bool { return b.Watches() == 1 })
 	b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: statement.TimeOf(m.Clock.Wall()), Rules: 7})
-	wait.For(t, "the report", func() bool { return len(b.Reports()) > 0 && f.connection.wasSynced() })
+	wait.For(t, "the report", func() bool { return len(b.Reports()) > 0 && f.IsSynced() })
 	return f, b
 }
 

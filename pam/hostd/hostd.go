@@ -97,6 +97,11 @@ func (d *Daemon) Run(ctx context.Context, sockets agent.Sockets, tasks ...func(c
 	return d.Agent.Run(ctx, sockets, tasks...)
 }
 
+// IsIdle reports whether no session is open, and the brokers have every report and recording.
+func (d *Daemon) IsIdle() bool {
+	return len(d.Agent.Sessions()) == 0 && d.Sealer.Stats().Used == 0 && d.Reporter.IsIdle()
+}
+
 // observers passes the agent's events to the Reporter. It also passes new sessions to the Sealer, which encrypts
 // session recordings and has to know which recordings to expect.
 type observers struct {

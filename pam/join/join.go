@@ -4,13 +4,14 @@
 // secret. A new enrolment starts from the policy revision whose hash is in the code. The package accepts an enrolment
 // token from a broker only if the code's secret authenticates it. The package never changes sshd, sudo or PAM; the
 // command does that afterwards, through pam/enforce. Running the command again resumes an interrupted join. Read
-// join.go first. pool.go handles a join code that many machines share, and replace.go enrols a machine again as a new
-// host.
+// join.go first. pool.go handles a join code that many machines share, replace.go enrols a machine again as a new
+// host, and newidentity.go replaces only its identity.
 package join
 
 import (
 	"cmp"
 	"context"
+	"crypto"
 	"errors"
 	"fmt"
 	"io"
@@ -51,6 +52,8 @@ type Invitation struct {
 
 	IsRepeated bool // this machine has already enrolled with this join code
 	ChangesKey bool // this machine is already in the pool, but enrolled with a different provisioning key
+	// Replaces is this machine's identity, if the join code gives it a new one. See PrepareIdentity.
+	Replaces crypto.Signer
 
 	// The enrolment token, as fetched from the broker. It is set only if the join code is for a single host, not a
 	// pool, and this machine has not used the code yet.
@@ -85,17 +88,24 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 	if line.Kind == invite.Pool {
 		return m.fetchPool(ctx, line, held)
 	}
-	if isEnrolled && !m.AgentDir.MayEnrolAgain() {
-		return Invitation{}, broker.Refusef(broker.Conflict, storage.EnrolledHint,
+
+	in := Invitation{Line: line}
+	if in.Chain, err = m.history(ctx, line); err == nil {
+		in.letter, err = m.readLetter(ctx, line, in.Chain)
+	}
+	token, _, _ := statement.OpenAs[statement.HostToken](in.letter.Token) // saving the token verifies it
+	switch {
+	case broker.KindOf(err) == broker.Unavailable:
+	case isEnrolled && storage.IsKey(held.Identity, token.Replaces):
+		in.Replaces = held.Identity
+	case token.Replaces != "":
+		err = broker.Refusef(broker.Conflict, "on "+string(token.Name)+", run: pim-hostd join CODE",
+			"this join code gives %s a new identity, but this machine does not have the old one", token.Name)
+	case isEnrolled && !m.AgentDir.MayEnrolAgain():
+		err = broker.Refusef(broker.Conflict, storage.EnrolledHint,
 			"this machine is already enrolled as %s, and not with this join code", held.Host.Name)
 	}
-
-	chain, err := m.history(ctx, line)
-	if err != nil {
-		return Invitation{}, err
-	}
-	letter, err := m.readLetter(ctx, line, chain)
-	return Invitation{Line: line, Chain: chain, letter: letter}, err
+	return in, err
 }
 
 func isEnrolledWith(held storage.Enrolment, line invite.Line) bool {
@@ -189,28 +199,32 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 		return err
 	}
 
-	head, err := tokenfile.NewHead(statement.KindEnrolment, in.Chain, m.Clock.Now(), statement.Day, m.Random)
-	if err != nil {
+	if err := in.Line.Check(invite.Host, m.Clock.Now()); err != nil {
 		return err
 	}
-	head.Host = held.Host.Name
-	if err := in.Line.Check(invite.Host, head.Created); err != nil {
-		return err
-	}
-
 	if err := m.claim(ctx, client, in.Line); err != nil {
 		return err
 	}
-	proof, err := held.Sign(head, m.ID, keys)
-	if err == nil {
-		_, err = client.Submit(ctx, proof)
-	}
-	if err != nil {
+	if err := m.submit(ctx, client, in.Chain, held, keys); err != nil {
 		return fmt.Errorf("cannot enrol as %s: %w", held.Host.Name, err)
 	}
 
 	m.AgentDir.Discard(storage.UnknownHostFile)
 	return nil
+}
+
+// submit signs an enrolment and sends it to the brokers.
+func (m *Machine) submit(ctx context.Context, client *link.Client, chain policy.Chain, e storage.Enrolment, keys []statement.Key) error {
+	head, err := tokenfile.NewHead(statement.KindEnrolment, chain, m.Clock.Now(), statement.Day, m.Random)
+	if err != nil {
+		return err
+	}
+	head.Host = e.Host.Name
+	proof, err := e.Sign(head, m.ID, keys)
+	if err == nil {
+		_, err = client.Submit(ctx, proof)
+	}
+	return err
 }
 
 // claim tells the broker that this machine has used the join code. The broker then erases the token from the code's

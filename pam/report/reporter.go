@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -210,6 +211,17 @@ func (r *Reporter) PrivilegesChanged() { r.leftovers.requestScan() }
 
 // HasWaiting reports whether any saved report is waiting for a broker.
 func (r *Reporter) HasWaiting() bool { return r.waiting() > 0 }
+
+// IsIdle reports whether the brokers have every report, and no break-glass or console session is open.
+func (r *Reporter) IsIdle() bool {
+	var sessions breakglassProgress
+	_ = r.agentDir.ReadJSON(&sessions, storage.BreakglassFile) // the file is missing until the first session
+	var summed sums
+	_ = r.agentDir.ReadJSON(&summed, storage.SumsFile) // the file is missing until the daily budget is first used up
+	hasSums := summed.Sending != nil || slices.ContainsFunc(summed.Grants, func(g grantSum) bool { return g.Sum.Reports > 0 })
+	r.Flush()
+	return len(sessions.Open) == 0 && !hasSums && !r.HasWaiting()
+}
 
 // Stats holds a Reporter's metrics.
 type Stats struct {

@@ -22,6 +22,7 @@ import (
 const (
 	EnrolmentFile     = "enrolment.json"
 	identityFile      = "identity"
+	NextDir           = "next"     // a state directory of its own, with an identity that is to replace the present one
 	machineFile       = "machine"  // sha256 of the machine-id this state directory belongs to
 	EnrolledFile      = "enrolled" // exists once a broker has accepted the enrolment
 	NewestPolicyFile  = "newest"   // the newest policy revision ever verified here

@@ -31,6 +31,11 @@ type Enrolment struct {
 	Secret      []byte
 	Chain       policy.Chain
 
+	// The identity that the token replaces, if any, and the number of its last report. They are kept so that the host
+	// can enrol again after the brokers were restored from an older backup.
+	Former     crypto.Signer
+	LastReport uint64
+
 	history policy.Chain        // like Chain, but including the revisions that the agent has saved since
 	saved   statement.PolicyRef // the newest revision in HistoryFiles; zero if those files need repair
 }
@@ -82,11 +87,19 @@ type savedEnrolment struct {
 
 	// Policy is set instead of Chain if the policy history is long. It names a revision in the enrolledHistory file.
 	Policy statement.PolicyRef `json:"policy,omitzero"`
+
+	Former     []byte `json:"former,omitzero"` // in the format of identityFile
+	LastReport uint64 `json:"last_report,omitzero"`
 }
 
 // putEnrolment saves an enrolment and its policy.
-func (s *AgentDir) putEnrolment(e Enrolment) error {
-	file := savedEnrolment{Token: e.Token, Secret: e.Secret}
+func (s *AgentDir) putEnrolment(e Enrolment) (err error) {
+	file := savedEnrolment{Token: e.Token, Secret: e.Secret, LastReport: e.LastReport}
+	if e.Former != nil {
+		if file.Former, err = encodeIdentity(e.Former); err != nil {
+			return err
+		}
+	}
 	if e.Chain.IsLong() {
 		file.Policy = e.Chain.Ref()
 		if err := s.Put(policy.Save(e.Chain), enrolledHistory); err != nil {
@@ -141,6 +154,10 @@ func (s *AgentDir) decodeEnrolment(data []byte, history policy.Chain) (Enrolment
 	}
 
 	e, err := checkToken(file.TokenFile, chain)
+	if err == nil && file.Former != nil {
+		e.LastReport = file.LastReport
+		e.Former, err = statement.ParsePrivateKey(file.Former)
+	}
 	e.history = chain
 	// Use the saved policy history only if it contains the revision that the token refers to. It may belong to an
 	// earlier enrolment, because older releases do not delete it when a host enrols again.

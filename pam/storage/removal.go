@@ -23,18 +23,12 @@ func (d RemovedError) Error() string {
 	return fmt.Sprintf("this machine was removed from the deployment by %s at %s: %s", d.Person, d.Created, d.Why)
 }
 
-// IsRemovalOf reports whether a removal names the machine with this identity.
-func IsRemovalOf(identity crypto.Signer, r statement.Removal) bool {
-	key, err := PublicKey(identity)
-	return err == nil && key == r.Identity
-}
-
 // RemovedHint says what root can do on a machine that was removed.
 const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine again: pim-hostd join CODE"
 
 // hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
 // stay when the machine is enrolled again.
-var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
+var hostFiles = []string{NextDir, DossierDir, ReportDir, forkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
 	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, reportingFile, SumsFile, ContactFile,
 	SudoBackupFile, HostKeysFile, StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
 
@@ -125,7 +119,7 @@ func (s *AgentDir) loadRemoval(identity crypto.Signer) error {
 	case err != nil:
 		s.log.Error("the removal file is damaged; this host is still treated as removed", "file", s.Path(RemovalFile), "error", err)
 		return RemovedError{}
-	case !IsRemovalOf(identity, body):
+	case !IsKey(identity, body.Identity):
 		s.SetAside(errors.New("it belongs to an earlier enrolment of this machine"), RemovalFile)
 		return nil
 	}

@@ -74,7 +74,9 @@ func (a *Access) Reasons(r Remark) []verdict.Reason {
 		reason.VerifiedUpTo = a.VerifiedUpTo[r.Host]
 	}
 	isRemoved := func(m *machine) bool { return m.Name == r.Host && m.Retired != 0 }
-	if slices.Contains([]Kind{Running, Cut, Unanchored}, r.Kind) && slices.ContainsFunc(a.machines, isRemoved) {
+	hasNewKey := func(m *machine) bool { return m.Name == r.Host && m.Retired == 0 && m.Host.Former().Identity() != "" }
+	if slices.Contains([]Kind{Running, Cut, Unanchored}, r.Kind) && slices.ContainsFunc(a.machines, isRemoved) &&
+		!slices.ContainsFunc(a.machines, hasNewKey) {
 		reason.Next = verdict.NextForRemovedHost
 	}
 	return []verdict.Reason{reason}

@@ -25,7 +25,7 @@ type Fault struct {
 // the files at fault.
 type Damage struct {
 	Faults    []Fault
-	IsForeign bool // the folder's manifest names another deployment, so no other file was compared
+	IsForeign bool // the folder's manifest names another deployment; Faults then lists nothing else
 }
 
 func (d *Damage) Error() string {

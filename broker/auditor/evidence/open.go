@@ -41,10 +41,10 @@ type Folder struct {
 	errNewer    error    // set if only a later release can read the folder
 }
 
-// Open verifies an evidence folder for the given deployment. It follows no symbolic links. If any files are wrong, it
-// returns an error of type *Damage that names them. Recordings are read later, on demand, so dir must stay readable
-// until then.
-func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
+// Open verifies an evidence folder whose policy history must contain the revision with the hash anchor. The first
+// revision's hash is the deployment's ID. Open follows no symbolic links. If any files are wrong, it returns an error of
+// type *Damage that names them. Recordings are read later, on demand, so dir must stay readable until then.
+func Open(dir fs.FS, anchor statement.Hash) (*Folder, error) {
 	files := &files{fs: dir, present: map[string]bool{}, used: map[string]bool{}, faults: map[string]string{}}
 	if err := files.list("."); err != nil {
 		return nil, err
@@ -54,7 +54,14 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 		return nil, ErrNoFolder
 	}
 
-	if f.readManifest(deployment) && f.readChain(deployment) && f.readContents() && f.readCheckpoints() {
+	hasChain := f.readManifest() && f.readChain()
+	if hasChain && f.chain.RevisionOf(anchor) == 0 {
+		// Do not show the deployment ID from the folder. A user might just retry with that ID, which would defeat the
+		// check.
+		why := fmt.Sprintf("it does not belong to deployment %s, or was exported before the revision with that hash", anchor)
+		return nil, &Damage{Faults: []Fault{{File: fileManifest, Why: why}}, IsForeign: true}
+	}
+	if hasChain && f.readContents() && f.readCheckpoints() {
 		f.readEvents()
 		f.checkWriter()
 	}
@@ -70,7 +77,6 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 	}
 
 	if damage := files.damage(); damage != nil {
-		damage.IsForeign = !f.manifest.Deployment.IsZero() && f.manifest.Deployment != deployment
 		return nil, damage
 	}
 	return f, nil
@@ -81,7 +87,7 @@ var ErrNoFolder = errors.New("it is not an evidence folder: it has no " + fileMa
 
 // readManifest reads the signed list of files, and compares every file with it. checkWriter checks the signer later,
 // once the policy has been read.
-func (f *Folder) readManifest(deployment statement.Hash) bool {
+func (f *Folder) readManifest() bool {
 	payload, hasPayload := f.files.readUnlisted(fileManifest, maxDocument)
 	text, hasSignature := f.files.readUnlisted(fileSignature, maxSmall)
 	list, hasList := f.files.readUnlisted(fileSums, maxList)
@@ -109,10 +115,6 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 		return false
 	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format < firstFormat || f.manifest.Kind != Kind {
 		f.files.fault(fileManifest, "it is not an evidence manifest")
-	} else if f.manifest.Deployment != deployment {
-		// Do not show the deployment ID from the folder. A user might just retry with that ID, which would defeat the
-		// check.
-		f.files.fault(fileManifest, "it does not belong to deployment %s", deployment)
 	}
 	if _, isWrong := f.files.faults[fileManifest]; isWrong {
 		return false
@@ -140,14 +142,14 @@ func unarmour(text []byte) ([]byte, error) {
 }
 
 // readChain reads and verifies the policy history, starting with the revision whose hash is the deployment's id.
-func (f *Folder) readChain(deployment statement.Hash) bool {
+func (f *Folder) readChain() bool {
 	for revision := uint64(1); revision <= max(f.manifest.Policy.Revision, 1); revision++ {
 		name := policyName(revision) + ".json"
 		p, read := f.readProof(policyName(revision))
 		if !read {
 			return false
 		}
-		if err := f.advance(p, deployment); err != nil {
+		if err := f.advance(p); err != nil {
 			f.files.fault(name, "the policy history is broken or forked at this revision: %v", err)
 			return false
 		}
@@ -175,9 +177,9 @@ func (f *Folder) readProof(name string) (p statement.Proof, read bool) {
 	return p, read
 }
 
-func (f *Folder) advance(p statement.Proof, deployment statement.Hash) (err error) {
+func (f *Folder) advance(p statement.Proof) (err error) {
 	if f.chain.Ref().Revision == 0 {
-		if p.Hash() != deployment {
+		if p.Hash() != f.manifest.Deployment {
 			return errors.New("its hash is not the deployment's id")
 		}
 		f.chain, err = policy.Genesis(p)

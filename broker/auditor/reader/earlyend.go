@@ -181,7 +181,8 @@ func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName 
 		g.named = lists.SortedSet(slices.Concat(g.client.GrantedHosts(g.grant), g.formerlySelected()))
 	}
 	return lists.Drop(g.named, func(name statement.HostName) bool {
-		return g.grant.HasOpenHosts() && (g.hosts[name].Enrolment.Created > endedAt || g.wasSelectedLater(name))
+		cameLater := g.hosts[name].Enrolment.Created > endedAt && g.hosts[name].Token.Replaces == ""
+		return g.grant.HasOpenHosts() && (cameLater || g.wasSelectedLater(name))
 	})
 }
 

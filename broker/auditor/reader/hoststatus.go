@@ -46,6 +46,9 @@ func (l *Logs) fetchStatuses(ctx context.Context) (s hostStatuses) {
 // reportCountOf verifies and returns a machine's report count, its signed statement of how many reports it has made. It
 // rejects a count that is dated in the future, because a broker could keep presenting that count as current.
 func (s *Selection) reportCountOf(m *machine) (hoststate.ReportCount, bool) {
+	if m.LastReport != nil {
+		return hoststate.ReportCount{At: m.Until, Last: *m.LastReport}, true
+	}
 	p := cmp.Or(m.removal.Tally, s.statuses.of[m.name].State.Tally)
 	if p == nil {
 		return hoststate.ReportCount{}, false
@@ -111,7 +114,7 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	wasConnected := !m.removal.Silent && count.At >= m.Removed.Add(-hostverify.Slack)
 
 	switch {
-	case m.Token.Pool != "" && m.last.IsPowerOff() && isCounted && !count.Backlog:
+	case m.Token.Pool != "" && m.last.IsPowerOff() && isCounted && !count.Backlog, m.LastReport != nil && isCounted:
 		return nil
 	case m.Removed != 0 && isCounted && !count.Backlog && (count.At >= end || wasConnected):
 		return nil
@@ -123,6 +126,9 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 		end = min(end, m.Until)
 		if m.removal.Silent {
 			return silent("was removed at %s while it was silent", m.Until)
+		}
+		if m.LastReport != nil {
+			return silent("had made more reports when it replaced its identity at %s", m.Until)
 		}
 		return silent("was removed at %s", m.Until)
 	case max(m.lastReportAt, m.enrolled) < s.now.Add(-maxSilence):

@@ -53,7 +53,7 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 	found = slices.DeleteFunc(found, func(e event.Event) bool { return memberOf(e) != host })
 	m.events[host] = found
 
-	// If a machine with this name was removed, or dropped from its pool, read the events of all hosts. Verifying that
+	// If a machine with this name was removed, dropped from its pool or given a new identity, read the events of all hosts. Verifying that
 	// machine requires knowing which policy revision was in force at each of its events, and only readAll works that
 	// out.
 	if slices.ContainsFunc(found, isDeparture) {
@@ -66,9 +66,11 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 }
 
 func isDeparture(e event.Event) bool {
-	switch e.(type) {
+	switch e := e.(type) {
 	case *event.HostRemoved, *event.HostDropped:
 		return true
+	case *event.HostEnrolled:
+		return summary.TokenIn(e.Proof).Replaces != ""
 	}
 	return false
 }

@@ -265,6 +265,9 @@ func (g *GrantReports) verifyFrom(trust hostverify.Trust, name statement.HostNam
 		if one.err = unknown; one.err == nil {
 			one.report, one.err = host.Report(one.proof)
 		}
+		if one.err != nil && unknown == nil && g.grant.Asked <= host.Enrolment().Created {
+			one.report, one.err = host.Former().Report(one.proof)
+		}
 		if one.err == nil {
 			one.err = g.covers(host)
 		}

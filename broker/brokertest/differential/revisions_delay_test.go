@@ -70,7 +70,7 @@ var smallChanges = map[string]func(*policy.Document){
 	"renew":               func(d *policy.Document) { d.Expires++ },
 	"remove a user":       func(d *policy.Document) { delete(d.People, "jo") },
 	"remove a key":        inUser("jo", func(u *policy.PersonEntry) { u.Keys = u.Keys[:1] }),
-	"replace a key":       inUser("jo", func(u *policy.PersonEntry) { u.Keys[0] = generate.PlainKey("jo 2").Public }),
+	"replace a key":       inUser("jo", func(u *policy.PersonEntry) { u.Keys[0] = generate.Ed25519Key("jo 2").Public }),
 	"remove a passkey":    inUser("jo", func(u *policy.PersonEntry) { u.Passkeys = nil }),
 	"remove a subject":    inUser("jo", func(u *policy.PersonEntry) { u.Subjects["corp"] = "" }),
 	"change an account":   inUser("jo", func(u *policy.PersonEntry) { u.Account = "joanna" }),
@@ -98,9 +98,9 @@ var smallChanges = map[string]func(*policy.Document){
 	},
 	"remove an operator and pin their hosts": func(d *policy.Document) {
 		d.Operators = d.Operators[:1]
-		pin(d, generate.PlainKey("kim").Public)
+		pin(d, generate.Ed25519Key("kim").Public)
 	},
-	"pin a former operator's hosts": func(d *policy.Document) { pin(d, generate.PlainKey("jo").Public) },
+	"pin a former operator's hosts": func(d *policy.Document) { pin(d, generate.Ed25519Key("jo").Public) },
 	"remove a requester":            inTarget(func(r *policy.Role) { r.Eligible = r.Eligible[:1] }),
 	"limit a requester": inTarget(func(r *policy.Role) {
 		r.Eligible = r.Eligible[:1]

@@ -17,7 +17,7 @@ const anHour statement.Seconds = 3600
 
 // plainPolicy replaces a policy by one with little more than stewards and custodians.
 func plainPolicy(r *rand.Rand, doc *policy.Document) {
-	*doc = brokertest.Policy(generate.Start, func(name string) statement.Key { return generate.PlainKey(name).Public })
+	*doc = brokertest.Policy(generate.Start, func(name string) statement.Key { return generate.Ed25519Key(name).Public })
 	delete(doc.Roles, "db-admin")
 	delete(doc.Roles, "root")
 	for _, user := range stewardCandidates {
@@ -55,7 +55,7 @@ func threeCustodians() *policy.Breakglass {
 	b := &policy.Breakglass{Needed: 2, Custodians: map[policy.CustodianName]statement.Key{}, Longest: anHour,
 		Delay: anHour}
 	for _, name := range []policy.CustodianName{"c1", "c2", "c3"} {
-		b.Custodians[name] = generate.PlainKey("custodian " + string(name)).Public
+		b.Custodians[name] = generate.Ed25519Key("custodian " + string(name)).Public
 	}
 	return b
 }
@@ -81,7 +81,7 @@ var authorityEdits = []generate.Edit{
 		for _, steward := range doc.Stewards.People {
 			name := string(steward) + generate.Pick(r, " 3", " 4")
 			editUser(doc, steward, func(u *policy.PersonEntry) {
-				u.Keys = []statement.Key{generate.PlainKey(name).Public, generate.SecurityKey(name).Public}
+				u.Keys = []statement.Key{generate.Ed25519Key(name).Public, generate.SecurityKey(name).Public}
 			})
 		}
 	}},
@@ -106,7 +106,7 @@ var authorityEdits = []generate.Edit{
 	breakglassEdit("lengthen break-glass sessions", func(_ *rand.Rand, b *policy.Breakglass) { b.Longest++ }),
 	breakglassEdit("add or replace a custodian", func(r *rand.Rand, b *policy.Breakglass) {
 		name := generate.Pick[policy.CustodianName](r, "c0", "c1")
-		b.Custodians[name] = generate.PlainKey("custodian " + string(name) + generate.Pick(r, " 2", " 3")).Public
+		b.Custodians[name] = generate.Ed25519Key("custodian " + string(name) + generate.Pick(r, " 2", " 3")).Public
 	}),
 }
 
@@ -142,7 +142,7 @@ func delayedPolicy(r *rand.Rand, doc *policy.Document) {
 		Lasts: anHour}
 	for _, name := range []string{"jo", "kim"} {
 		doc.People[statement.Person(name)] = policy.PersonEntry{Account: statement.Account(name),
-			Keys:     []statement.Key{generate.PlainKey(name).Public, generate.SecurityKey(name).Public},
+			Keys:     []statement.Key{generate.Ed25519Key(name).Public, generate.SecurityKey(name).Public},
 			Passkeys: []statement.Key{generate.Passkey(name).Public},
 			Subjects: map[statement.IssuerName]string{"corp": "id-" + name, "partner": ""}}
 	}

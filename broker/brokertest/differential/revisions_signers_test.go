@@ -92,7 +92,7 @@ var signerFlaws = []struct {
 		s.keys = append(s.keys, generate.Pick(s.d.Rand, generate.SecurityKey("stranger"), s.keyOfNonSteward()))
 	}},
 	{"a broker instead", func(s *signing) {
-		s.keys[0] = generate.PlainKey(generate.Pick(s.d.Rand, "b1 ca", "b1 identity", "b1 log"))
+		s.keys[0] = generate.Ed25519Key(generate.Pick(s.d.Rand, "b1 ca", "b1 identity", "b1 log"))
 	}},
 	{"a passkey instead", func(s *signing) {
 		owner, _ := s.d.Chain.Current().KeyOwner(s.keys[0].Public)

@@ -159,7 +159,7 @@ func (h *history) offerStop() error {
 	case 2:
 		doc.Expires = doc.Expires.Add(generate.Pick[statement.Seconds](h.Rand, -1, 1))
 	case 3:
-		pin(&doc, generate.PlainKey("former operator").Public)
+		pin(&doc, generate.Ed25519Key("former operator").Public)
 	}
 	h.logf("revision %d is a stop", doc.Revision)
 	steward := generate.Pick(h.Rand, current.Stewards.People...)

@@ -103,7 +103,7 @@ func operatorRole(change func(*policy.Role)) func(*policy.Document) {
 // unsafeChanges each break one rule in a delayedPolicy.
 var unsafeChanges = map[string]func(*policy.Document){
 	"one key for two users":          addKeyToKim(keyOfJo()),
-	"a custodian's key for a user":   addKeyToKim(generate.PlainKey("custodian c1").Public),
+	"a custodian's key for a user":   addKeyToKim(generate.Ed25519Key("custodian c1").Public),
 	"the CA's key for a user":        addKeyToKim(generate.PlainKey("b1 ca").Public),
 	"a broker's identity for a user": addKeyToKim(generate.PlainKey("b1 identity").Public),
 	"a broker's log key for a user":  addKeyToKim(generate.PlainKey("b1 log").Public),
@@ -284,7 +284,7 @@ var unsafeChanges = map[string]func(*policy.Document){
 	"a key for which anybody can sign": addKeyToKim(
 		"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"),
 	"a custodian's key for a pool": inPool(func(p *policy.Pool) {
-		p.Keys[0] = generate.PlainKey("custodian c1").Public
+		p.Keys[0] = generate.Ed25519Key("custodian c1").Public
 	}),
 	"a pool with keys and a job": inPool(func(p *policy.Pool) {
 		p.By = "web-vm"

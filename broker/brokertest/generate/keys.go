@@ -49,8 +49,27 @@ func pooledKey(kind, name string, create func() Key) Key {
 	return k
 }
 
-// PlainKey returns an ordinary Ed25519 key. The same name always gives the same key.
+// newTypes lists the keys that have a type from policy version 9. They are few, because P-384 and P-521 are slow.
+var newTypes = map[string]string{
+	"b1 identity": ssh.KeyAlgoMLDSA44, "b1 log": ssh.KeyAlgoMLDSA44, "b1 ca": ssh.KeyAlgoECDSA384,
+	"custodian c1": ssh.KeyAlgoECDSA384, "custodian c2": ssh.KeyAlgoECDSA521,
+	"pool app": ssh.KeyAlgoECDSA384, "laptop alice": ssh.KeyAlgoECDSA384, "hook": ssh.KeyAlgoMLDSA44Ed25519,
+}
+
+// PlainKey returns an ordinary key, which is Ed25519 unless newTypes lists it. The same name always gives the same key.
 func PlainKey(name string) Key {
+	if algorithm, isNew := newTypes[name]; isNew {
+		return newTypeKey(algorithm, name)
+	}
+	return Ed25519Key(name)
+}
+
+func newTypeKey(algorithm, name string) Key {
+	return pooledKey(algorithm, name, func() Key { return Key{signer: signtest.NewType(algorithm, name)} })
+}
+
+// Ed25519Key is PlainKey for policies of any version.
+func Ed25519Key(name string) Key {
 	return pooledKey("ed25519", name, func() Key { return Key{signer: signtest.Ed25519(name)} })
 }
 
@@ -130,7 +149,7 @@ func (k Key) Signer() ssh.Signer {
 	return k.signer
 }
 
-// Private returns the private half of a PlainKey.
+// Private returns the private half of an Ed25519Key.
 func (k Key) Private() ed25519.PrivateKey {
 	seed := sha256.Sum256([]byte(k.name))
 	return ed25519.NewKeyFromSeed(seed[:])

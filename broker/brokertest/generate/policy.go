@@ -4,7 +4,11 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/brokertest/model"
+
+	"pim-ssh/broker/lib/agekey"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/idtoken"
 	"pim-ssh/broker/statement"
@@ -35,7 +39,7 @@ func randomPolicy(r *rand.Rand) policy.Document {
 			"security": some(r, 4, withSSO...), "on-call": some(r, 3, Users...)},
 		Auditors: some(r, 1, Users...), AuditorGroups: when(Chance(r, 30), []policy.Name{"corp:audit"}),
 		Brokers: map[statement.BrokerName]policy.Broker{"b1": {Address: "b1:7443",
-			Identity: PlainKey("b1 identity").Public, CA: PlainKey("b1 ca").Public, Log: PlainKey("b1 log").Public}},
+			Identity: PlainKey("b1 identity").Public, CA: PlainKey("b1 ca").Public, Log: PlainKey("b1 log").Public, Seal: seal}},
 		Roles: map[statement.RoleName]policy.Role{}, Issuers: map[statement.IssuerName]policy.Issuer{},
 		Machines: workloads(r), Pools: pools(), Page: Page,
 		Recordings:  &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: 90 * statement.Day},
@@ -70,6 +74,9 @@ func randomPolicy(r *rand.Rand) policy.Document {
 // recipient is an age key whose secret half nobody has.
 const recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 
+// seal is a hybrid age key whose secret half nobody has.
+var seal = policy.Recipient(must(agekey.New()).Recipient().String())
+
 func randomUser(r *rand.Rand, user statement.Person, hasSecurityKey bool) policy.PersonEntry {
 	name := string(user)
 	plain := PlainKey(name)
@@ -79,6 +86,8 @@ func randomUser(r *rand.Rand, user statement.Person, hasSecurityKey bool) policy
 		security = ecdsaSecurityKey(name)
 	} else if user == "frank" && Chance(r, 5) {
 		plain = rsaKey()
+	} else if Chance(r, 10) {
+		plain = newTypeKey(Pick(r, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521, ssh.KeyAlgoMLDSA44Ed25519), name)
 	}
 
 	return policy.PersonEntry{

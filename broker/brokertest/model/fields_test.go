@@ -50,6 +50,8 @@ var harmless = map[string]string{
 	"policy.roles.root_equivalent":        "without it, a group that the role lists is refused",
 	"policy.roles.trusts":                 "without it, the policy is refused; no decision reads it",
 
+	"host-token.replaces": "it only limits which machine can enrol with the token",
+
 	"*.host":          "only hosts' own messages have it",
 	"*.nonce":         "it only makes the hash unique",
 	"*.code":          "brokers refuse a wrong TOTP code; the model assumes that it is right",

@@ -56,6 +56,7 @@ type Former struct {
 	// received no later revision.
 	Revision uint64 `json:"revision"`
 
+	Replaced  statement.Key      `json:"replaced,omitzero"` // the machine's identity before this one
 	Pool      statement.PoolName `json:"pool"`
 	Labels    map[string]string  `json:"labels"`
 	Addresses []string           `json:"addresses"`

@@ -1,4 +1,6 @@
-// Package agekey creates and parses the age keys that stored data is encrypted to.
+// Package agekey creates and parses the age keys that stored data is encrypted to: recordings, backups and TOTP
+// secrets. New keys are hybrid (ML-KEM and X25519), and a list of keys that age could not encrypt to at once is refused.
+// Everything is in agekey.go.
 package agekey
 
 import (

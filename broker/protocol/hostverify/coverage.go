@@ -129,8 +129,11 @@ func (f *Fleet) BreakglassCoverage(host statement.HostName, session string, now 
 func (f *Fleet) addHost(a *Coverage, name statement.HostName, isNamed, isByLabel bool) {
 	isAccountedFor := !isNamed
 	isConcerned := isNamed
+	hasEnded := map[statement.Key]bool{} // a machine remembers the end of a grant when it replaces its identity
 	for _, m := range f.machines[name] {
 		own := a.ownReports(m)
+		endedBefore := hasEnded[m.host.claim.token.body.Replaces]
+		hasEnded[m.host.Identity()] = endedBefore || slices.ContainsFunc(own, func(i int) bool { return m.reports[i].body.What == statement.GrantEnded })
 		isSelected := isByLabel && a.grant.selects(m.host) && f.terms[name].wasPresent(m.host.Identity(), a.grant.Body().Asked, a.until)
 		if !isNamed && !isSelected && len(own) == 0 {
 			continue
@@ -139,7 +142,7 @@ func (f *Fleet) addHost(a *Coverage, name statement.HostName, isNamed, isByLabel
 		retired := f.retired(m)
 		isAccountedFor = isAccountedFor || a.changedWhileWaiting(m, retired)
 		hadLeft := retired != 0 && retired < a.from
-		owesAccount := m.enrolled <= a.until && !hadLeft
+		owesAccount := m.enrolled <= a.until && !hadLeft && !endedBefore
 		switch err := a.checkCovers(m, retired); {
 		case err == nil && (len(own) > 0 || owesAccount):
 			isAccountedFor = true
@@ -147,7 +150,7 @@ func (f *Fleet) addHost(a *Coverage, name statement.HostName, isNamed, isByLabel
 			if doubt := m.host.Doubt(); doubt != nil {
 				a.add(gapIn(name, 0, 0), Unconfirmed, "the identity of %s is not confirmed: %v", name, doubt)
 			}
-			last := a.checkNumbers(m, own)
+			last := a.checkNumbers(m, own, f.terms[name].Of(m.host.Identity()).current().LastReport)
 			a.reporters = append(a.reporters, Reporter{m.host, retired, last, a.relatedReports(m, own)})
 			a.checkSums(m, own)
 		case err != nil && slices.ContainsFunc(own, func(i int) bool { return m.reports[i].body.Session != "" }):
@@ -216,12 +219,13 @@ func (a *Coverage) checkCovers(m *machine, retired statement.Time) error {
 // would leave such a gap.
 //
 // The check runs from the last report before the audited access began, to the first report which shows that the access
-// is over. The result is the last sequence number that was checked.
+// is over. An identity that was replaced has no report after lastReport. The result is the last sequence number that
+// was checked.
 //
 // The audit log's reader finds gaps too, for a whole period (machine.see). That is a separate check because its input
 // differs. It sees each report once, in the order of the log, and may start in the middle of a machine's reports. This
 // one has the reports in memory, sorted, and can go back and forth to find where one access begins and ends.
-func (a *Coverage) checkNumbers(m *machine, own []int) uint64 {
+func (a *Coverage) checkNumbers(m *machine, own []int, lastReport *uint64) uint64 {
 	name := m.host.Name()
 	first, last, closing := a.span(m, own)
 	sequence := uint64(0)
@@ -246,7 +250,7 @@ func (a *Coverage) checkNumbers(m *machine, own []int) uint64 {
 	silent := gapIn(name, at, 0)
 	isOver := a.until != 0 && a.now > a.until.Add(Slack)
 	switch {
-	case closing.IsClosed():
+	case closing.IsClosed(), lastReport != nil && sequence >= *lastReport:
 	case closing.isEnded:
 		a.add(silent, Running, "%s has not reported the command of a sudo run that began just before the end of %s: "+
 			"more may arrive", name, a.id)

@@ -92,7 +92,7 @@ func (f *Fleet) AddEnrolment(p statement.Proof) error {
 		return err
 	}
 
-	f.terms[e.Host] = f.terms[e.Host].Enrol(e.Identity, claim.token.body, e.Created)
+	f.terms[e.Host] = f.terms[e.Host].Enrol(p, e.Identity, claim.token.body, e.Created)
 	m := f.machine(e.Host, e.Identity)
 	if m == nil {
 		f.machines[e.Host] = append(f.machines[e.Host], &machine{host: host, enrolled: e.Created, index: map[topic][]int{}})

@@ -9,9 +9,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Machines is the history of one host name: which machines had it and when, oldest first. It verifies nothing. Fleet
-// fills it from verified enrolments and their signed times, and searches of the audit log fill it from unverified
-// events.
+// Machines is the history of one host name: which machines had it and when, oldest first. It verifies only
+// LastReport. Fleet fills it from verified enrolments and their signed times, and searches of the audit log fill it
+// from unverified events.
 type Machines []Term
 
 // Term is an uninterrupted period in which one machine had a host name.
@@ -21,12 +21,18 @@ type Term struct {
 	From, Until statement.Time // the period; it ends at broker.Never if the machine still has the name
 	IsDropped   bool           // the period ended because brokers dropped the machine from its pool
 	Removed     statement.Time // when an operator removed the machine, or zero; can be after the period ended
+	LastReport  *uint64        // if the machine replaced this identity: the number of its last report, as it signed it
 }
 
-// Enrol records that a machine took the host name, unless the machine has it already. Like append, it returns the
-// updated slice.
-func (all Machines) Enrol(identity statement.Key, token statement.HostToken, at statement.Time) Machines {
+// Enrol records that a machine took the host name with the enrolment p, unless the machine has it already. Like append,
+// it returns the updated slice.
+func (all Machines) Enrol(p statement.Proof, identity statement.Key, token statement.HostToken, at statement.Time) Machines {
 	current := all.current()
+	if token.Replaces != "" && token.Replaces == current.Identity {
+		if enrolment, _, err := statement.OpenAs[statement.Enrolment](p); err == nil {
+			current.LastReport = &enrolment.LastReport
+		}
+	}
 	if current.Until == broker.Never && current.Identity == identity {
 		return all
 	}

@@ -47,6 +47,12 @@ func (h Host) report(o statement.Opened) (Report, error) {
 	return Report{body: body, proof: o.Hash}, nil
 }
 
+// Former returns the machine with the identity that its enrolment replaced. If there was none, no report verifies.
+func (h Host) Former() Host {
+	h.claim.enrolment.Identity = h.claim.token.body.Replaces
+	return h
+}
+
 // CheckReporter refuses a report unless it has the given host name and is signed with the given identity key. It is
 // meant for brokers, which have the verified names and keys of hosts in their state. Everyone else uses Host.Report.
 func CheckReporter(o statement.Opened, name statement.HostName, identity statement.Key) error {

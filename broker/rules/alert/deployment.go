@@ -95,8 +95,11 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event, next *po
 		}
 	case *event.HostEnrolled:
 		how := summary.EnrolmentOf(e)
-		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At,
-			Restored: d.mayBeForgotten(summary.TokenIn(e.Proof))}
+		if h, token := d.Hosts[e.Host], summary.TokenIn(e.Proof); h != nil && token.Replaces != "" {
+			h.Rekeyed, h.Labels = e.Index, how.Labels // it is the same machine, so keep what its reports are compared with
+		} else {
+			d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At, Restored: d.mayBeForgotten(token)}
+		}
 		d.observeHostKeys(e.Host, summary.Body[statement.Enrolment](e.Proof).HostKeys)
 	case *event.HostRenewed:
 		if h := lists.GetOrAdd(d.Hosts, e.Host); e.Returned {

@@ -18,6 +18,7 @@ import (
 // host is what the rules remember about one host, mostly from its latest reports.
 type host struct {
 	Enrolled uint64            `json:",omitzero"`  // the audit log index of the enrolment
+	Rekeyed  uint64            `json:",omitzero"`  // the index of the last enrolment that replaced its identity
 	Labels   map[string]string `json:",omitempty"` // the labels in the enrolment token
 	Reported statement.Time
 	Happened statement.Time     `json:",omitzero"` // the time in the last report, by the host's clock
@@ -42,7 +43,7 @@ type host struct {
 }
 
 func (h *host) enrolment() summary.Enrolment {
-	return summary.Enrolment{Index: h.Enrolled, Labels: h.Labels, Pool: h.Pool, Former: h.Former}
+	return summary.Enrolment{Index: h.Enrolled, Rekeyed: h.Rekeyed, Labels: h.Labels, Pool: h.Pool, Former: h.Former}
 }
 
 // EnrolmentOf returns a host's latest enrolment, with its labels under the current policy. It returns the zero value

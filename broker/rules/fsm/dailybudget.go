@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 
 	"pim-ssh/broker"
@@ -74,10 +75,14 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 	if s.budgetOf(who) == 0 && s.hardLimitOf(who) == 0 {
 		return who, 0
 	}
+	size := len(p.Payload)
 	if who.Host == "" {
 		who.With = s.signedWith(p)
+		if s.Rules() >= feature.NewKeyTypes { // a post-quantum signature is several times as large as its payload
+			size += len(slices.Concat(p.Signatures...))
+		}
 	}
-	return who, int64(len(p.Payload))
+	return who, int64(size)
 }
 
 // chargeOfEnrolment returns the daily budget that a refused enrolment counts against, and the enrolment's size in

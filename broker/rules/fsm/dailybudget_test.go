@@ -140,3 +140,16 @@ func TestRepeatedRefusalsStopBeingLoggedWithoutLockingTheUserOut(t *testing.T) {
 	d, _ = dep.file(dep.signDrill("alice"))
 	wantKinds(t, d.Events, "StatementRefused")
 }
+
+func TestRefusedMessagesSignatureCountsTowardsTheDailyBudgetFromRules11(t *testing.T) {
+	for rules, isCounted := range map[int]bool{10: false, 11: true} {
+		dep := newDeploymentUnder(t, rules)
+		dep.accept(dep.signRevision(withDailyBudget(leastBudget)))
+		drill := dep.signDrill("alice")
+		dep.refuse(broker.Denied, drill)
+		spent := dep.state.spendings.at(spenderKey(event.Spender{Person: "alice", With: publicKeyOf("alice").Fingerprint()}))
+		if (spent.Bytes > int64(len(drill.Payload))) != isCounted {
+			t.Errorf("rules %d: %+v for a payload of %d bytes", rules, spent, len(drill.Payload))
+		}
+	}
+}

@@ -366,6 +366,10 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted, next policy.Chain) {
 }
 
 func (s *State) enrolHost(e *event.HostEnrolled) {
+	if old, enrolled := s.hosts.get(e.Host); enrolled { // the machine has a new identity
+		s.deleteHost(old)
+		delete(s.tokens, old.Token)
+	}
 	s.putHost(&EnrolledHost{Name: e.Host, Index: e.Index, At: e.At, Enrolment: e.Proof})
 }
 
@@ -375,6 +379,7 @@ func (s *State) putHost(h *EnrolledHost) {
 	token := bodyOf[statement.HostToken](enrolment.Token)
 	h.TokenLabels = token.Labels
 	h.Addresses = token.Addresses
+	h.HadIdentity = token.Replaces != ""
 	h.Token = enrolment.Token.Hash()
 	h.Identity = enrolment.Identity
 	h.HostKeys = enrolment.HostKeys

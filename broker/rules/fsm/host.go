@@ -52,6 +52,8 @@ type EnrolledHost struct {
 	HostKeys  []statement.Key    `json:"-"` // the SSH host keys from the latest key report, or else from the enrolment
 	MachineID statement.Hash     `json:"-"` // copied from the enrolment message
 
+	HadIdentity bool `json:"-"` // the machine was enrolled before At, with another identity
+
 	TokenLabels map[string]string `json:"-"` // copied from the enrolment token
 	TokenKey    statement.Key     `json:"-"` // the key that signed the token; pool hosts only
 }
@@ -123,13 +125,16 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	if by, used := t.state.tokens[e.Token.Hash()]; used {
 		return broker.Refuse(broker.Conflict, "token-used", by)
 	}
-	if _, enrolled := t.state.hosts.get(e.Host); enrolled {
+	switch h, enrolled := t.state.hosts.get(e.Host); {
+	case enrolled && h.Identity != token.Replaces:
 		return broker.Refuse(broker.Conflict, "host-name-taken", e.Host)
+	case !enrolled && token.Replaces != "": // a removed machine must not come back with a token from before its removal
+		return broker.Refuse(broker.Missing, "host-missing", e.Host)
 	}
 	if by, used := t.state.identities[e.Identity]; used {
 		return broker.Refuse(broker.Conflict, "host-identity-taken", by)
 	}
-	if t.now > min(token.Expires, token.NotAfter) {
+	if t.now > min(token.Expires, token.NotAfter) && token.Replaces == "" {
 		return broker.Refuse(broker.Expired, "token-expired", e.Host, min(token.Expires, token.NotAfter))
 	}
 	for _, removed := range t.state.removedHosts {

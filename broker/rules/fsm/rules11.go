@@ -28,7 +28,7 @@ func needsRules11(o statement.Opened) bool {
 			return true
 		}
 	case statement.HostToken:
-		if !b.Key.Is(statement.Ed25519) {
+		if !b.Key.Is(statement.Ed25519) || b.Replaces != "" {
 			return true
 		}
 	case statement.Removal:

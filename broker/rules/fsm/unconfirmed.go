@@ -165,7 +165,7 @@ func (m *machines) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 		endedAt = r.Grant.Ended.At
 	}
 	add := func(h *EnrolledHost) {
-		if h != nil && h.At <= endedAt && couldHonour(m.chain, r, h) {
+		if h != nil && (h.At <= endedAt || h.HadIdentity) && couldHonour(m.chain, r, h) {
 			hosts = append(hosts, h)
 		}
 	}

@@ -64,6 +64,9 @@ func describe(ev event.Event, row *Event) (what string) {
 		}
 		return fmt.Sprintf("declines the proposed policy revision %d", e.Revision)
 	case *event.HostEnrolled:
+		if TokenIn(e.Proof).Replaces != "" {
+			return "replaces its identity key"
+		}
 		return "joins" + poolText(e.Proof)
 	case *event.HostRenewed:
 		if e.Returned {

@@ -131,7 +131,7 @@ func (f *Follower) Follow(ev event.Event) {
 
 func (f *Follower) enrol(host statement.HostName, p statement.Proof, at statement.Time) {
 	enrolment := Body[statement.Enrolment](p)
-	f.Machines[host] = f.Machines[host].Enrol(enrolment.Identity, Body[statement.HostToken](enrolment.Token), at)
+	f.Machines[host] = f.Machines[host].Enrol(p, enrolment.Identity, Body[statement.HostToken](enrolment.Token), at)
 }
 
 // Knows reports whether the follower has read an enrolment of the host.

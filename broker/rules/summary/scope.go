@@ -43,6 +43,7 @@ type GrantScope struct {
 // Enrolment describes the machine that most recently enrolled with a given host name.
 type Enrolment struct {
 	Index    uint64
+	Rekeyed  uint64         // the index of a later enrolment that replaced its identity, if known
 	Admitted statement.Time // when the machine got its first enrolment token; zero if unknown
 	Labels   map[string]string
 	Pool     statement.PoolName // the host's pool, if any, which can affect its labels

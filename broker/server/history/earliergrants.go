@@ -166,7 +166,8 @@ func (h *History) addEnrolments(to map[statement.HostName]statement.Proof, repor
 		if _, has := to[name]; has {
 			continue
 		}
-		e, err := h.Event(h.enrolmentOf(name).Index)
+		host := h.enrolmentOf(name)
+		e, err := h.Event(max(host.Index, host.Rekeyed))
 		if err != nil && !errors.Is(err, carryover.ErrArchived) {
 			return err
 		}

@@ -22,8 +22,10 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditlog/carryover"
 	"pim-ssh/broker/auditlog/tiles"
+	"pim-ssh/broker/auditlog/verifylog"
 	"pim-ssh/broker/lib/atomicfile"
 	"pim-ssh/broker/lib/backoff"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/logtree"
 	"pim-ssh/broker/rules/fsm"
 	"pim-ssh/broker/statement"
@@ -67,6 +69,7 @@ type Publisher struct {
 	Published chan<- struct{}                    // closed by Run once there is a checkpoint; may be nil
 
 	head     statement.LogHead // size and root hash of the tree in the files
+	signed   statement.LogHead // of the last checkpoint; newest is nil if a former log key signed that
 	epoch    uint64            // epoch number of the latest restore from backup; 0 if there was none
 	loaded   bool
 	compared bool   // growCompressed has made its one-time check of the published files against the events
@@ -128,9 +131,11 @@ func (r *Publisher) Once() error {
 
 	var checkpoint logtree.Checkpoint
 	var digest func() statement.Hash
+	var chain policy.Chain
 	err := r.Events.ReadStale(func(state *fsm.State) {
 		checkpoint.Size = state.Index()
-		checkpoint.Deployment = state.Chain().Deployment()
+		chain = state.Chain()
+		checkpoint.Deployment = chain.Deployment()
 		digest = state.DigestLater()
 		r.epoch = state.Epoch().Number
 	})
@@ -141,15 +146,15 @@ func (r *Publisher) Once() error {
 	}
 	checkpoint.State = digest()
 
-	if err := r.load(checkpoint.Deployment); err != nil {
+	if err := r.load(chain); err != nil {
 		return err
 	}
 	if r.damaged.Swap(false) {
 		r.head = statement.LogHead{} // rewrite all files from the start; intact files just get the same content again
 	}
 
-	if newest := r.newest.Load(); newest != nil && newest.Size >= checkpoint.Size {
-		return errors.Join(r.restore(newest.LogHead), r.linkSealed(r.head.Size/logtree.Width))
+	if r.signed.Size > checkpoint.Size || (r.signed.Size == checkpoint.Size && r.newest.Load() != nil) {
+		return errors.Join(r.restore(r.signed), r.linkSealed(r.head.Size/logtree.Width))
 	}
 	if err := r.grow(checkpoint.Size); err != nil {
 		return err
@@ -194,7 +199,7 @@ func (r *Publisher) restore(signed statement.LogHead) error {
 
 // load reads the checkpoint from the previous run, and verifies the files at the end of the log. Other files are
 // verified when they are read. If the files differ from what this broker signed, they are rebuilt.
-func (r *Publisher) load(deployment statement.Hash) error {
+func (r *Publisher) load(chain policy.Chain) error {
 	if r.loaded {
 		return nil
 	}
@@ -209,10 +214,12 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	text, err := os.ReadFile(filepath.Join(r.Dir, logtree.PathCheckpoint))
 	if err == nil {
 		var signed logtree.Signed
-		if signed, err = logtree.Open(text, deployment, map[statement.BrokerName]statement.Key{"": key}); err == nil {
+		if signed, err = logtree.Open(text, chain.Deployment(), map[statement.BrokerName]statement.Key{"": key}); err == nil {
 			r.newest.Store(&signed)
-			r.head = signed.LogHead
+		} else {
+			signed, err = verifylog.OpenCheckpoint(chain, text)
 		}
+		r.head, r.signed = signed.LogHead, signed.LogHead
 	}
 	r.loaded = true
 
@@ -299,10 +306,7 @@ func (r *Publisher) writeAll(files []tiles.File) error {
 
 // sign signs a checkpoint over the files, unless it contradicts an earlier one.
 func (r *Publisher) sign(checkpoint logtree.Checkpoint) error {
-	before := statement.LogHead{}
-	if newest := r.newest.Load(); newest != nil {
-		before = newest.LogHead
-	}
+	before := r.signed
 	if err := logtree.Extends(r.withOldTiles(r.head, r.files(), true), before, r.head); err != nil {
 		return fmt.Errorf("refusing to sign a checkpoint that contradicts an earlier one: %w", err)
 	}
@@ -317,6 +321,7 @@ func (r *Publisher) sign(checkpoint logtree.Checkpoint) error {
 	}
 
 	r.newest.Store(&logtree.Signed{Checkpoint: checkpoint, Text: text})
+	r.signed = r.head
 	r.partialTiles.Clear()
 	return errors.Join(r.signForWitnesses(checkpoint), r.removePartials(before))
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/auditlog/tiles"
 	"pim-ssh/broker/auditlog/verifylog"
@@ -18,6 +20,8 @@ import (
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/protocol/logtree"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // verifyLog verifies an audit log as an auditor does.
@@ -140,6 +144,31 @@ func TestBrokerRefusesToSignLogContradictingEarlierCheckpoint(t *testing.T) {
 	after, err := again.Read(logtree.PathCheckpoint)
 	if err != nil || string(after) != string(before) {
 		t.Errorf("it signed %q after %q: %v", after, before, err)
+	}
+}
+
+func TestNewLogKeySignsOnlyWhatExtendsTheFormerKeysCheckpoint(t *testing.T) {
+	d := brokertest.New(t, nil)
+	honest, other := logtest.NewLive(t, d), logtest.NewLive(t, d)
+	honest.AddRefusals(d, 20)
+	other.AddRefusals(d, 40)
+	former := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: honest, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	must(t, former.Once())
+
+	key := signtest.NewType(ssh.KeyAlgoMLDSA44, "log")
+	forked := &Publisher{Dir: former.Dir, Key: key, Events: other, Log: former.Log}
+	if err := forked.Once(); !errors.Is(err, logtree.ErrForked) {
+		t.Errorf("another log: %v", err)
+	}
+	if text, err := forked.Read(logtree.PathCheckpoint); err == nil {
+		t.Errorf("it serves the former key's checkpoint: %s", text)
+	}
+	same := &Publisher{Dir: former.Dir, Key: key, Events: honest, Log: former.Log}
+	must(t, same.Once())
+	text, err := same.Read(logtree.PathCheckpoint)
+	must(t, err)
+	if _, err := logtree.Open(text, d.Chain.Deployment(), map[statement.BrokerName]statement.Key{"b1": signtest.Public(key)}); err != nil {
+		t.Errorf("the new key has not signed: %v", err)
 	}
 }
 

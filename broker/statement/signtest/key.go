@@ -34,6 +34,27 @@ func Ed25519(name string) Key {
 // ECDSA returns the ecdsa-p256 key for a name.
 func ECDSA(name string) Key { return keyOf(ecdsaKey(name)) }
 
+// NewType returns the key for a name in one of the algorithms that policy version 9 has added.
+func NewType(algorithm, name string) Key {
+	seed := sha512.Sum512([]byte(name))
+	var private crypto.PrivateKey
+	var err error
+	switch algorithm {
+	case ssh.KeyAlgoECDSA384:
+		private = P384(name)
+	case ssh.KeyAlgoECDSA521:
+		private, err = ecdsa.ParseRawPrivateKey(elliptic.P521(), append([]byte{0, 0}, seed[:]...))
+	case ssh.KeyAlgoMLDSA44:
+		private, _, err = statement.MLDSA44.FromSeed(seed[:statement.SeedSize])
+	default:
+		private, err = ssh.NewCompositePrivateKey(algorithm, seed[:])
+	}
+	if err != nil {
+		panic(err)
+	}
+	return keyOf(private)
+}
+
 // RSA returns a fixed RSA key of 3072 or 2048 bits. The 2048-bit key is too weak for signed messages.
 func RSA(bits int) Key {
 	file, err := rsaKeys.ReadFile(fmt.Sprintf("testdata/rsa%d.key", bits))
@@ -65,11 +86,13 @@ func (k Key) PEM() []byte {
 	return pem.EncodeToMemory(block)
 }
 
-// AllTypes returns one signer of each key type that signed messages accept, keyed by a short name of the type.
+// AllTypes returns one signer of each key type that OpenSSH 9.2 knows, keyed by a short name of the type.
 func AllTypes(name string) map[string]ssh.Signer {
 	return map[string]ssh.Signer{
 		"ed25519":    Ed25519(name),
 		"ecdsa-p256": ECDSA(name),
+		"ecdsa-p384": NewType(ssh.KeyAlgoECDSA384, name),
+		"ecdsa-p521": NewType(ssh.KeyAlgoECDSA521, name),
 		"rsa-3072":   RSA(3072),
 		"sk-ed25519": SecurityEd25519(name),
 		"sk-ecdsa":   SecurityECDSA(name),

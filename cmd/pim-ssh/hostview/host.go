@@ -157,6 +157,7 @@ func (h Host) facts(now statement.Time, format func(statement.Time) string) []fa
 		{"host", term.Cell{Text: string(h.Name)}}, {"labels", term.Cell{Text: cli.Labels(h.Labels)}},
 		{"addresses", term.Cell{Text: strings.Join(h.Addresses, ", ")}},
 		{"enrolled", term.Cell{Text: format(h.EnrolledAt) + ", with a token from " + h.Enrolled.SignedBy()}},
+		{"identity", term.Cell{Text: h.Enrolled.Enrolment.Identity.Fingerprint()}},
 		{"seen", readiness[0]}, {"mode", readiness[1]}, {"version", readiness[2]}, {"ready", readiness[3]},
 		{"keys", term.Cell{Text: summary.KeysText(h.HostKeys)}},
 	}

@@ -27,8 +27,8 @@ func FetchChain(ctx context.Context, address string, deployment statement.Hash) 
 	})
 }
 
-// ExtendChain verifies and appends the revisions that fetch returns, until there are no more. On success, the chain is not
-// empty.
+// ExtendChain verifies and appends the revisions that fetch returns, until there are no more. On success, the chain has
+// a revision whose hash is deployment. That is the first one for a deployment's ID.
 func ExtendChain(chain policy.Chain, deployment statement.Hash, fetch func(after uint64) ([]statement.Proof, error)) (policy.Chain, error) {
 	const hint = "check the deployment ID, and the brokers' addresses in the file"
 	for {
@@ -36,7 +36,7 @@ func ExtendChain(chain policy.Chain, deployment statement.Hash, fetch func(after
 		switch {
 		case err != nil:
 			return chain, err
-		case chain.Ref().Revision == 0 && (len(page) == 0 || page[0].Hash() != deployment):
+		case len(page) == 0 && chain.RevisionOf(deployment) == 0:
 			return chain, cli.Denied(hint, "the server that answered is not a broker of deployment %s", deployment)
 		case len(page) == 0:
 			return chain, nil

@@ -3,6 +3,7 @@ package readiness
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
@@ -14,9 +15,9 @@ import (
 
 // oldKeys are keys of one kind that rest on a 256-bit curve.
 type oldKeys struct {
-	kind    string
-	owners  []string
-	command string // replaces one of them
+	kind     string
+	owners   []string
+	commands string // replace one of them; one on each line
 }
 
 // isOld leaves out security keys, because a stolen key file is likelier than a broken curve.
@@ -34,7 +35,8 @@ func ownersOf[K ~string, V any](entries map[K]V, hasOldKey func(K, V) bool) (nam
 
 // oldKeysOf lists the old keys of a policy and its hosts, the most powerful first.
 func oldKeysOf(doc *policy.Document, hosts map[statement.HostName]hostview.Host) []oldKeys {
-	const newUserKey = "pim-ssh user add NAME --keys NEW.pub; once NAME uses it: pim-ssh user remove NAME --keys OLD.pub"
+	const newUserKey = "ssh-keygen -t ecdsa -b 384 -f NEW\npim-ssh user add NAME --keys NEW.pub\n" +
+		"pim-ssh login --no-sso --key NEW\npim-ssh user remove NAME --keys OLD.pub"
 	users := func(areStewards bool) []string {
 		return ownersOf(doc.People, func(name statement.Person, p policy.PersonEntry) bool {
 			return doc.Steward(name) == areStewards && slices.ContainsFunc(p.Keys, isOld)
@@ -44,8 +46,9 @@ func oldKeysOf(doc *policy.Document, hosts map[statement.HostName]hostview.Host)
 		return ownersOf(doc.Brokers, func(_ statement.BrokerName, b policy.Broker) bool { return isOld(key(b)) })
 	}
 	newBrokerKey := func(file, aside string) string {
-		return "on the broker, rename " + file + " to " + file + "." + aside + ", and run: pim-brokerd init --name NAME --address HOST:PORT; " +
-			"publish its line; then: systemctl restart pim-brokerd"
+		path := "/var/lib/pim-ssh/broker/" + file
+		return "mv " + path + " " + path + "." + aside + "\npim-brokerd init --name NAME --address HOST:PORT\n" +
+			"pim-ssh policy edit\nsystemctl restart pim-brokerd"
 	}
 
 	var custodians, recipients []string
@@ -58,8 +61,8 @@ func oldKeysOf(doc *policy.Document, hosts map[statement.HostName]hostview.Host)
 
 	return lists.Drop([]oldKeys{
 		{"stewards' keys", users(true), newUserKey},
-		{"custodians' keys", custodians, "pim-ssh breakglass keygen NAME; then: pim-ssh breakglass custodians NAME.pub..."},
-		{"recordings' keys", recipients, "pim-ssh audit keygen FILE; then replace recordings.recipients: pim-ssh policy edit"},
+		{"custodians' keys", custodians, "pim-ssh breakglass keygen NAME\npim-ssh breakglass custodians NAME.pub..."},
+		{"recordings' keys", recipients, "pim-ssh audit keygen FILE\npim-ssh policy edit"},
 		{"brokers' identities", brokers(func(b policy.Broker) statement.Key { return b.Identity }), newBrokerKey("identity", "former")},
 		{"users' keys", users(false), newUserKey},
 		{"hooks' keys", ownersOf(doc.Roles, func(_ statement.RoleName, r policy.Role) bool { return r.Hook != nil && isOld(r.Hook.Key) }),
@@ -67,8 +70,8 @@ func oldKeysOf(doc *policy.Document, hosts map[statement.HostName]hostview.Host)
 		{"pools' keys", ownersOf(doc.Pools, func(_ statement.PoolName, p policy.Pool) bool { return slices.ContainsFunc(p.Keys, isOld) }),
 			"pim-ssh host add --pool NAME --new-key"},
 		{"brokers' log keys", brokers(func(b policy.Broker) statement.Key { return b.Log }), newBrokerKey("log", "old")},
-		{"hosts' identities, whose grants then end", ownersOf(hosts, func(_ statement.HostName, h hostview.Host) bool { return isOld(h.Enrolled.Enrolment.Identity) }),
-			"pim-ssh host remove NAME --why TEXT; pim-ssh host add NAME; there: pim-hostd join CODE --replace"},
+		{"hosts' identities", ownersOf(hosts, func(_ statement.HostName, h hostview.Host) bool { return isOld(h.Enrolled.Enrolment.Identity) }),
+			"pim-ssh host add NAME --new-key"},
 		{"brokers' CAs", brokers(func(b policy.Broker) statement.Key { return b.CA }), newBrokerKey("ca", "old")},
 	}, func(k oldKeys) bool { return len(k.owners) == 0 })
 }
@@ -89,12 +92,15 @@ func checkKeyTypes(ctx context.Context, c *cli.Connection) Result {
 	if len(found) == 0 {
 		return present("no key in the policy, or identity of a host that you can see, is on a 256-bit curve; %s", unseen)
 	}
-	r := missing(`these keys are on 256-bit curves, the most powerful first; see "Replace old keys" in the manual; %s`, unseen)
+	r := missing(`these keys are on 256-bit curves, the most powerful first; see operate/keys.md in the manual; %s`, unseen)
 	if doc.V < policy.NewKeysVersion {
 		r = r.runAt("first, once every host, broker and user has this release", "pim-ssh policy renew --upgrade")
 	}
 	for _, keys := range found {
-		r = r.runAt(keys.kind+": "+summary.Some(keys.owners, ", "), keys.command)
+		where := keys.kind + ": " + summary.Some(keys.owners, ", ")
+		for command := range strings.SplitSeq(keys.commands, "\n") {
+			r, where = r.runAt(where, command), "then"
+		}
 	}
 	return r
 }

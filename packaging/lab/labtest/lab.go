@@ -213,7 +213,8 @@ func (l *Lab) Put(t testing.TB, machine, path string, mode os.FileMode, content 
 // Get returns the content of a file on a running machine. It stops the test if the file cannot be read.
 func (l *Lab) Get(t testing.TB, machine, path string) []byte {
 	t.Helper()
-	return []byte(l.Exec(t, machine, "cat", path).Want(t, 0).Out)
+	// Open the shell's pipe again, because an earlier ssh may have left it non-blocking.
+	return []byte(l.Exec(t, machine, "dd", "if="+path, "of=/dev/stdout", "bs=64K", "status=none").Want(t, 0).Out)
 }
 
 // Journal returns what a systemd unit has logged on a running machine.

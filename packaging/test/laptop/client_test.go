@@ -57,7 +57,7 @@ func TestClientCommandsThatNeedNoBrokerWorkOnThisOS(t *testing.T) {
 		run(t, "icacls .. /grant *S-1-1-0:(OI)(CI)M")
 	}
 	policy := os.Expand(smallPolicy, func(name string) string {
-		run(t, "pim-ssh breakglass keygen --no-passphrase "+name)
+		run(t, "pim-ssh breakglass keygen --no-passphrase --key-type ed25519 "+name)
 		key, err := os.ReadFile(name + ".pub")
 		if err != nil {
 			t.Fatal(err)

@@ -72,6 +72,9 @@ var hostBoundaries = []claim{{
 	append(in("broker/statement", ".Mode", ".Observing", ".Enforcing"), "broker/protocol/hoststate/"),
 	"they are the format of that status",
 }, {
+	[]string{"cmd/pim-hostd/newidentity.go", "pam/join/newidentity.go", "cmd/pim-hostd.newJoinMachine"},
+	"they replace the key that signs the host's reports, and the ledger then verifies the new token",
+}, {
 	append(in("cmd/pim-hostd/", "privileges.go", "sudolog.go", "refusedlogins.go", "metrics.go", "poweroff.go"),
 		"pam/report/", "pam/privileges/", "pam/enforce/touched.go", "pam/sudorequest/"),
 	"they send reports, metrics and unsigned requests, and no decision reads their results",

@@ -10,7 +10,7 @@ var proofBoundaries = []claim{{
 	"they word a message or a refusal, and do not decide whether there is one",
 }, {
 	[]string{"broker/statement.Sign", "broker/statement.KeyType.NewKey", "broker/statement.KeyOfPublic",
-		"broker/statement.ParsePrivateKey"},
+		"broker/statement.ParsePrivateKey", "broker/statement.Key.SignerFromSeed"},
 	"a host signs only its own token, enrolment and reports, and none of those counts towards a grant",
 }, {
 	[]string{"broker.Merge"},

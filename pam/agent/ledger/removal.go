@@ -28,7 +28,7 @@ func (r *Receiver) takeRemoval(p statement.Proof) error {
 	if broker.KindOf(err) == broker.Unavailable {
 		return ErrStartOver
 	}
-	if err == nil && !storage.IsRemovalOf(l.enrolment.Identity, body) {
+	if err == nil && !storage.IsKey(l.enrolment.Identity, body.Identity) {
 		err = fmt.Errorf("it is for a different machine, %s", body.Name)
 	}
 	if err == nil && l.Chain().BackingOfSigner(p, removal.Signature(), body.Policy.Revision) == policy.LeftOut {

@@ -168,7 +168,7 @@ func (d *deployment) enrol(env *environment) {
 	token := must(json.Marshal(storage.TokenFile{Chain: d.Chain.Proofs(), Token: d.HostToken(d.Admission(d.host)),
 		Secret: secret}))
 	agentDir := must(storage.NewAgentDir(dir, discard, func() time.Time { return d.host.Admitted.Std() }))
-	must(agentDir.Enrol(token, hosttest.MachineID, statement.Ed25519, crand.Reader))
+	must(agentDir.Enrol(token, hosttest.MachineID, generate.Pick(d.Rand, statement.Ed25519, statement.P384), crand.Reader))
 	d.identity = must(storage.PublicKey(must(agentDir.LoadEnrolment()).Identity))
 
 	d.files = map[string][]byte{}

@@ -71,8 +71,8 @@ func finishRestore(ctx context.Context, env *cli.Env, yes bool) error {
 func lostRemovals(env *cli.Env, identityOf func(statement.HostName) statement.Key) (lost []statement.Removal) {
 	removed := env.RemovedHosts()
 	for _, name := range lists.SortedKeys(removed) {
-		if host := removed[name]; identityOf(name) == host.Identity {
-			lost = append(lost, statement.Removal{Name: name, Identity: host.Identity, Why: host.Why})
+		if host, listed := removed[name], identityOf(name); listed == host.Identity || (listed != "" && listed == host.Replaced) {
+			lost = append(lost, statement.Removal{Name: name, Identity: listed, Why: host.Why})
 		}
 	}
 	return lost

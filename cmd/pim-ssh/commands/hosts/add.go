@@ -15,11 +15,13 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/hostaddr"
 	"pim-ssh/broker/protocol/invite"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hostview"
 	"pim-ssh/cmd/pim-ssh/openssh"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -40,6 +42,7 @@ func addCommand(env *cli.Env) *cobra.Command {
 		Long: "Prints a pim-hostd join command, which you run as root on the machine after installing the package\n" +
 			"pim-ssh-host. Its join code contains a secret, works for one machine, and expires. NAME can be\n" +
 			"a DNS name, an alias in your ssh configuration, or an IP address.\n\n" +
+			"With --new-key, the command gives an enrolled host a new identity key instead.\n\n" +
 			"With --pool, it prints a join code for many machines, for cloud-init or Ansible. That adds a\n" +
 			"pool to policy.yaml and proposes the revision, so you must be a steward.",
 		Example: "  " + addExample + "\n\n" +
@@ -67,7 +70,7 @@ func addCommand(env *cli.Env) *cobra.Command {
 			}
 			for i, name := range args {
 				flags.name = name
-				if err := addHost(cmd.Context(), env, flags.tokenFlags, flags.pool.Yes); err != nil {
+				if err := addHost(cmd.Context(), env, flags.tokenFlags, flags.pool.Yes, flags.pool.newKey); err != nil {
 					if rest := args[i+1:]; len(rest) > 0 {
 						env.Term.Warn("stopped at %s, so these hosts were not added: %s", name, cli.List(rest))
 					}
@@ -95,7 +98,7 @@ func checkAddFlags(cmd *cobra.Command, isPool bool) error {
 			return cli.Usage(poolExample, "--%s cannot be used with --pool", name)
 		}
 	}
-	for _, name := range []string{"network", "names", "most", "new-key", "policy", "allow-unreadable"} {
+	for _, name := range []string{"network", "names", "most", "policy", "allow-unreadable"} {
 		if !isPool && cmd.Flags().Changed(name) {
 			return cli.Usage(poolExample, "--%s requires --pool", name)
 		}
@@ -137,7 +140,7 @@ func invited(c *cli.Connection, name string, line invite.Line, isRisky bool) add
 	return addedJSON{Name: name, State: "invited", Line: line.Text(), Expires: line.Expires, Next: next}
 }
 
-func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) error {
+func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes, newKey bool) error {
 	if flags.name == "NAME" {
 		return cli.Usage(addExample, "replace NAME with the name of the host")
 	}
@@ -166,8 +169,14 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	}
 	for _, listed := range found.Shown.Hosts {
 		if listed.Name == body.Name {
-			return confirmEnrolled(c, listed, found.Hosts[body.Name], flags, body)
+			if err := checkEnrolled(listed, found.Hosts[body.Name], flags, body); err != nil {
+				return err
+			}
+			return addAgain(ctx, c, brokers, found.Hosts[body.Name], life, newKey)
 		}
+	}
+	if newKey {
+		return hostview.NoSuchHost(c, body.Name)
 	}
 
 	warnOfListedLabels(c, body)
@@ -227,11 +236,11 @@ func checkUsable(ctx context.Context, c *cli.Connection, body statement.HostToke
 		invite.CheckRoles(c.Policy(), body.Name, c.Policy().LabelsOf(body.Name, "", body.Labels)))
 }
 
-// confirmEnrolled handles `pim-ssh host add` for a host that is already enrolled. It only tells the user so, and
-// changes nothing. It therefore returns an error if the flags ask for different labels or addresses.
-func confirmEnrolled(c *cli.Connection, listed api.HostView, host client.Host, flags tokenFlags,
-	wanted statement.HostToken) error {
-	replace := fmt.Sprintf("if another machine replaces it, first run: pim-ssh host remove %s --why TEXT", wanted.Name)
+const replaceHint = "if another machine replaces it, first run: pim-ssh host remove %s --why TEXT"
+
+// checkEnrolled returns an error if the flags ask for other labels or addresses than an enrolled host has.
+func checkEnrolled(listed api.HostView, host client.Host, flags tokenFlags, wanted statement.HostToken) error {
+	replace := fmt.Sprintf(replaceHint, wanted.Name)
 	isVerified := host.Token.Name != "" && host.Enrolment.Identity == summary.Body[statement.Enrolment](listed.Enrolment).Identity
 	switch {
 	case !isVerified:
@@ -244,9 +253,31 @@ func confirmEnrolled(c *cli.Connection, listed api.HostView, host client.Host, f
 			fmt.Sprintf("if it has moved, a steward runs: pim-ssh host address %s ADDRESS; %s", wanted.Name, replace),
 			"%s is already enrolled with other addresses (%s)", wanted.Name, cli.List(host.Token.Addresses))
 	}
-	c.Term.Info("%s is already enrolled, with the identity %s; %s", wanted.Name, host.Enrolment.Identity.Fingerprint(), replace)
-	return addedJSON{Name: string(wanted.Name), State: "enrolled",
-		Next: invite.SSHCommand(c.Policy(), wanted.Name, host.Token.Labels)}.print(c.Env)
+	return nil
+}
+
+// addAgain handles a host that is already enrolled. With newKey, it prints a join code that replaces the host's identity.
+func addAgain(ctx context.Context, c *cli.Connection, brokers *api.Client, host client.Host, life statement.Seconds, newKey bool) error {
+	name, identity := host.Token.Name, host.Enrolment.Identity
+	switch {
+	case !newKey:
+		c.Term.Info("%s is already enrolled, with the identity %s; "+replaceHint, name, identity.Fingerprint(), name)
+		return addedJSON{Name: string(name), State: "enrolled", Next: invite.SSHCommand(c.Policy(), name, host.Token.Labels)}.print(c.Env)
+	case host.Token.Pool != "":
+		return cli.Usage("replace the machine", "%s is in a pool, whose hosts keep their identity", name)
+	case c.Policy().V < policy.NewKeysVersion:
+		return cli.Denied("once every program is upgraded, a steward runs: pim-ssh policy renew --upgrade",
+			"--new-key requires policy version %d", policy.NewKeysVersion)
+	}
+
+	old := summary.Body[statement.HostToken](host.Enrolment.Token)
+	line, err := hostJoinCode(ctx, c, brokers, statement.HostToken{Name: name, Labels: old.Labels, Addresses: old.Addresses,
+		Admitted: old.AdmittedAt(), Replaces: identity}, life)
+	if err != nil {
+		return err
+	}
+	c.Term.Info("run this as root on %s before %s; its grants and sessions continue:", name, c.Time(line.Expires))
+	return addedJSON{Name: string(name), State: "invited", Line: line.Text(), Expires: line.Expires, Next: "pim-hostd join " + line.Text()}.print(c.Env)
 }
 
 // hostJoinCode returns a join code for a host. It reuses the code from an earlier run if that is unused and still matches
@@ -260,7 +291,7 @@ func hostJoinCode(ctx context.Context, c *cli.Connection, brokers *api.Client, b
 
 	if line, exists := saved.Load(string(body.Name)); exists {
 		token, isUnused := unusedToken(ctx, brokers, line)
-		if isUnused && token.Created >= c.RemovedHosts()[body.Name].At {
+		if isUnused && token.Replaces == body.Replaces && token.Created >= c.RemovedHosts()[body.Name].At {
 			left := line.Expires.Sub(c.Clock())
 			if left <= life && left > life/2 && line.Pin == c.Chain().Ref().Hash && maps.Equal(token.Labels, body.Labels) &&
 				slices.Equal(token.Addresses, body.Addresses) {
@@ -272,8 +303,8 @@ func hostJoinCode(ctx context.Context, c *cli.Connection, brokers *api.Client, b
 	}
 
 	line, err := newHostJoinCode(ctx, c, brokers, body, life)
-	if err != nil {
-		return invite.Line{}, err
+	if err != nil || body.Replaces != "" { // a saved code makes ssh expect a new host
+		return line, err
 	}
 
 	for _, address := range body.Addresses {

@@ -44,7 +44,7 @@ func (f *poolFlags) declare(cmd *cobra.Command) {
 	set.StringSliceVar(&f.networks, "network", nil, "with --pool: a `NETWORK` that its hosts are in; can be repeated")
 	set.StringVar(&f.names, "names", "", "with --pool: the `PATTERN` of its hosts' names (default: NAME-*)")
 	set.IntVar(&f.most, "most", 0, "with --pool: the largest `NUMBER` of hosts (default: 100)")
-	set.BoolVar(&f.newKey, "new-key", false, "with --pool: add another provisioning key, to replace the current one")
+	set.BoolVar(&f.newKey, "new-key", false, "replace an enrolled host's identity key; with --pool, add another provisioning key")
 }
 
 // addPool implements `pim-ssh host add --pool`. It proposes a policy revision that gives the pool a provisioning key,

@@ -128,10 +128,20 @@ func (o options) run(ctx context.Context, env *cli.Env) error {
 		return login(ctx, env, o, signedPolicy)
 	case o.file != "":
 		return joinByKey(ctx, env, o, signedPolicy)
+	case o.key != "": // this computer changes its key
+		c, err := env.Offline()
+		if err == nil {
+			_ = c.Update(ctx) // this may fail if the old key is gone; joinByKey then tries with the new one
+			signedPolicy, err = client.FormatChainFile(c.Chain().Export())
+		}
+		if err != nil {
+			return err
+		}
+		return joinByKey(ctx, env, o, signedPolicy)
 	case o.setup:
 		return openssh.Setup(ctx, env, o.agent)
 	}
-	return cli.Usage("pim-ssh login --help", "without SSO, login needs HASH@ADDRESS, CHAINFILE or --setup")
+	return cli.Usage("pim-ssh login --help", "without SSO, login needs HASH@ADDRESS, CHAINFILE, --key or --setup")
 }
 
 // needsSSO reports whether to log in with SSO rather than with an SSH key alone. Flags such as --no-sso and --fresh

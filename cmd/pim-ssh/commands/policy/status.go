@@ -45,7 +45,7 @@ func statusCommand(env *cli.Env) *cobra.Command {
 			return policyedit.PrintStatus(env, s, p)
 		},
 	}
-	cmd.Flags().StringVar(&deployment, "deployment", "", "the deployment's `ID`, for a computer that has not joined it")
+	cmd.Flags().StringVar(&deployment, "deployment", "", "the deployment's `ID` or a revision's hash, for a computer that has not joined it")
 	return cmd
 }
 

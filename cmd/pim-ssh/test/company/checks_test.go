@@ -129,7 +129,8 @@ func (c *company) followDoctor() {
 	operator := c.as(c.operator)
 	c.await("doctor still reports a problem", func() error {
 		for _, r := range decodeLines[readiness.Result](c, operator.do("doctor --json")) {
-			isIntended := (r.Check == "threshold" && c.threshold == 1) || r.Check == "drill" // the simulation has no sshd, so it cannot run a drill
+			// The simulation has no sshd for a drill, and its users keep their Ed25519 keys.
+			isIntended := (r.Check == "threshold" && c.threshold == 1) || r.Check == "drill" || r.Check == "key-types"
 			if r.Check == "fork" && strings.HasPrefix(r.Summary, "no contact with") {
 				if len(c.onlineHosts()) == len(c.hosts) {
 					return fmt.Errorf("every host is on, but doctor says: %s", r.Summary)

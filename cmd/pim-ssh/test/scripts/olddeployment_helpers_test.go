@@ -63,7 +63,7 @@ func (s *script) bootstrapOld(ts *testscript.TestScript, args []string) statemen
 // useOldKeyTypes gives the broker and the trial's users Ed25519 keys, and puts those into a policy.yaml and the trial's own.
 func (s *script) useOldKeyTypes(ts *testscript.TestScript, dev, path string) {
 	own := filepath.Join(dev, "policy.yaml")
-	doc, err := policyfile.Read(own, []byte(ts.ReadFile(own)))
+	doc, err := policyfile.Read(path, []byte(ts.ReadFile(path)))
 	ts.Check(err)
 	newKey := func(file string) string {
 		ts.Check(os.RemoveAll(file))

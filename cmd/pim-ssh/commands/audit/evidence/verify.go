@@ -52,7 +52,7 @@ const (
 )
 
 func addDeployment(cmd *cobra.Command, id *string) {
-	cmd.Flags().StringVar(id, "deployment", "", "the deployment's `ID`; get it from a steward, not from the folder")
+	cmd.Flags().StringVar(id, "deployment", "", "the deployment's `ID`, or a revision's hash; get it from a steward, not from the folder")
 }
 
 func verifyCommand(env *cli.Env) *cobra.Command {
@@ -66,7 +66,8 @@ policy in effect at the time. Prints what the folder proves and what it cannot p
 every file that was altered, removed or added.
 
 The result depends on the deployment's ID. Get it from a steward (stewards sign the policy;
-pim-ssh account whoami shows the ID), never from the folder or from the person who sent it.`,
+pim-ssh account whoami shows the ID), never from the folder or from the person who sent it.
+The hash of a later policy revision works too, for evidence that was exported since.`,
 		Example: "  " + verifyExample,
 		Args:    cli.OneArg("FOLDER", verifyExample),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -126,7 +127,7 @@ func printDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
 	}
 
 	if damage.IsForeign {
-		return cli.Invalid("check the id with a steward: it may be mistyped",
+		return cli.Invalid("check the id with a steward: it may be mistyped, or be the hash of a revision that is newer than the folder",
 			"WRONG DEPLOYMENT: %s proves nothing for the id that you gave", dir)
 	}
 	for _, r := range failed.Reasons {
