@@ -284,7 +284,8 @@ func run(ctx context.Context) error {
 	log.Info("serving", "host", l.Host().Name, "enforcing", l.IsEnforcing())
 	isSwitching := false
 	err = d.Run(ctx, sockets, append(tasks, func(ctx context.Context) {
-		if isSwitching = awaitSwitch(ctx, d, m.agentDir, pause); isSwitching {
+		isSwitching = awaitSwitch(ctx, d, m.agentDir, pause)
+		if isSwitching {
 			stop() // systemd starts the agent again
 		}
 	})...)
