@@ -9,8 +9,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// Sign validates and encodes the body, signs it with each signer, and verifies the result. Verifying catches faulty
-// signers, such as an ssh-agent that used a different key or a security key that was not touched.
+// Sign validates and encodes the body, signs it with each signer, and verifies the result unless that is slow.
+// Verifying catches faulty signers, such as an ssh-agent that used a different key or a security key that was not touched.
 func Sign(b Body, signers ...ssh.Signer) (Proof, error) {
 	payload, err := Encode(b)
 	if err != nil {

@@ -51,9 +51,9 @@ func draft(s Spec) (*ssh.Certificate, error) {
 	return cert, nil
 }
 
-// Sign builds a certificate and has the CA sign it. To detect a faulty CA, it then checks the result as a host would.
-// It returns the certificate as one authorized_keys line, including the newline. The certificate's nonce is read from
-// rand.
+// Sign builds a certificate and has the CA sign it. To detect a faulty CA, it then checks the result as a host would,
+// unless the CA is a P-384 key file. It returns the certificate as one authorized_keys line, including the newline. The
+// certificate's nonce is read from rand.
 func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 	if ca == nil {
 		return nil, errors.New("certificate: no CA key to sign with")
