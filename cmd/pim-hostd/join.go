@@ -49,6 +49,10 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 		return joined{}, err
 	}
 	if replaces {
+		// systemd retries an agent that cannot start every second, and restarts the uplink with it, in the middle of our calls.
+		if systemctl(ctx, "is-active", "--quiet", "pim-hostd.service") != nil {
+			_ = systemctl(ctx, "stop", "pim-hostd.service")
+		}
 		hostname, _ := os.Hostname() // on an error the name is empty, which a pool refuses
 		m.Replacement = &join.Replacement{RunDir: runDir, IsEnforcing: enforce.Enforcing(), Hostname: hostname,
 			Addresses: doctor.OwnAddresses,

@@ -169,15 +169,8 @@ func (m *keyMigration) replaceUserKeys(t *testing.T, users ...string) {
 	m.open = m.grant(t, "alice", "db-admin@db1", "1h", "bob")
 }
 
-// replaceIdentity runs the join code for a new identity on a host, twice, and returns a script that succeeds once the
-// host has that identity.
-func (m *keyMigration) replaceIdentity(t *testing.T, host string) (isReplaced string) {
-	t.Helper()
-	join := m.desk(t, "dave", "pim-ssh host add "+host+" --new-key")
-	identity := regexp.MustCompile(`ecdsa-sha2-nistp384 [^"]+`).FindString(m.sh(t, host, join+" --json"))
-	if again := m.sh(t, host, join+" --json"); identity == "" || !strings.Contains(again, identity) {
-		t.Fatalf("the new identity is %q, and then: %s", identity, again)
-	}
+// identityReplaced returns a script that succeeds once the brokers have a host's new identity.
+func identityReplaced(host string) string {
 	return "pim-ssh audit list --host " + host + " | grep -q 'replaces its identity'"
 }
 
@@ -187,7 +180,12 @@ func (m *keyMigration) replaceBusyHost(t *testing.T) {
 	session.Type(t, "before")
 	session.Expect(t, "alive before", timeout)
 	m.sh(t, "db1", "cp -a /var/lib/pim-ssh/host /root/old-host")
-	isReplaced := m.replaceIdentity(t, "db1")
+	join := m.desk(t, "dave", "pim-ssh host add db1 --new-key") + " --json"
+	identity := regexp.MustCompile(`ecdsa-sha2-nistp384 [^"]+`).FindString(m.sh(t, "db1", join))
+	if again := m.sh(t, "db1", join); identity == "" || !strings.Contains(again, identity) {
+		t.Fatalf("the new identity is %q, and then: %s", identity, again)
+	}
+	isReplaced := identityReplaced("db1")
 
 	// The host keeps its identity through a restart of the agent, and through other sessions.
 	m.sh(t, "db1", "systemctl restart pim-hostd")
@@ -217,11 +215,11 @@ func (m *keyMigration) comeBack(t *testing.T) {
 	// web1 cannot reach a broker at the moment of its switch, and cannot tell that from a lost answer.
 	m.sh(t, "web1", `mkdir /run/systemd/system/pim-hostd.service.d; cd /run/systemd/system/pim-hostd.service.d
 		printf '[Service]\nExecStopPost=+ip route replace blackhole 10.77.0.11\n' >cut.conf; systemctl daemon-reload`)
-	isReplaced := m.replaceIdentity(t, "web1")
+	m.sh(t, "web1", m.desk(t, "dave", "pim-ssh host add web1 --new-key"))
 	m.awaitJournal(t, "web1", "pim-hostd", "replaced this host's identity")
 	m.awaitLogin(t, "alice", "deploy@web1")
 	m.sh(t, "web1", "rm -r /run/systemd/system/pim-hostd.service.d; systemctl daemon-reload; ip route del blackhole 10.77.0.11")
-	m.await(t, "frank", isReplaced)
+	m.await(t, "frank", identityReplaced("web1"))
 	m.awaitLogin(t, "alice", "deploy@web1")
 	m.replaceUserKeys(t, "erin", "gwen")
 	m.desk(t, "dave", "pim-ssh user remove mallory --policy policy.yaml --yes")
