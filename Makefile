@@ -74,6 +74,7 @@ slow-deps: deps
 	@.ci/deps libsasl2-modules sqlite3 $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/unpack glewlwyd glewlwyd
+	.ci/unpack nginx nginx-common
 	.ci/axe-core
 unit: need-root deps ## run the part of make test that boots no machines (still needs root)
 	@.ci/suite "-tags root $(UNIT) ./..."

@@ -28,8 +28,9 @@ const (
 
 // Earlier lists a requester's most recent grants for the same role. Brokers could omit any of them.
 type Earlier struct {
-	Grants []EarlierGrant `json:"grants"` // the newest first
-	More   bool           `json:"more"`   // the requester may have other recent grants that are not listed here
+	Grants         []EarlierGrant `json:"grants"` // the newest first
+	More           bool           `json:"more"`   // the requester may have other recent grants that are not listed here
+	summary.Before `json:",embed"`
 }
 
 // EarlierGrant is one of a requester's past grants. The client cannot verify how the grant ended, or the counts of
@@ -69,7 +70,7 @@ func (c *Client) Earlier(ctx context.Context, r Request) (Earlier, error) {
 }
 
 func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
-	e := Earlier{More: shown.More || len(shown.Grants) > maxEarlierGrants}
+	e := Earlier{Before: shown.Before, More: shown.More || len(shown.Grants) > maxEarlierGrants}
 	for _, claimed := range shown.Grants[:min(len(shown.Grants), maxEarlierGrants)] {
 		g := EarlierGrant{Outline: claimed.Outline}
 		grant, err := c.proveOutline(&g.Outline, claimed.Dossier, of)

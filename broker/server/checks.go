@@ -26,6 +26,9 @@ type neededChecks struct {
 	sealed    []byte
 	isRequest bool              // the message is a request, so log its source address for the new_network alert
 	enrolment *statement.Factor // set if the message enrols a new TOTP secret
+
+	commandHost fsm.EnrolledHost // set in a request for one command
+	doc         *policy.Document
 }
 
 // checksFor returns the checks that a user's message needs, or nil if it needs none. A message whose signing key does
@@ -45,6 +48,10 @@ func (s *Server) checksFor(state *fsm.State, m *submission) (*neededChecks, erro
 		asked = b
 		q.code = b.Code
 		q.isRequest = true
+		if b.IsCommand() {
+			q.doc = doc
+			q.commandHost, _ = state.Host(b.Hosts[0])
+		}
 	case statement.Decision:
 		r, held := state.Request(broker.StemOf(b.Request).Request())
 		if !held || b.Verdict != statement.Approve {
@@ -181,11 +188,7 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 	fine := false
 	covered := fsm.HostList{}.All()
 	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
-		try := command.WithRulesOf(state)
-		try.At = s.now()
-		try.Checks.Hook = &broker.HookVerdict{}
-		decided, refused := fsm.Preview(state, try)
-		fine = refused == nil && len(decided.Events) > 0
+		fine = s.wouldPass(state, command)
 		if fine && len(q.hook.Labels) > 0 {
 			covered = state.HostsOf(fsm.Request{Body: statement.Request{Role: q.hook.Role, Labels: q.hook.Labels}})
 		}
@@ -208,12 +211,24 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 	return verdict, nil
 }
 
+// wouldPass reports whether a message is new, and would be accepted unless a hook objects.
+func (s *Server) wouldPass(state *fsm.State, command fsm.Command) bool {
+	try := command.WithRulesOf(state)
+	try.At = s.now()
+	try.Checks.Hook = &broker.HookVerdict{}
+	decided, refused := fsm.Preview(state, try)
+	return refused == nil && len(decided.Events) > 0
+}
+
 // addChecks runs the checks and adds their results to the command.
 func (s *Server) addChecks(ctx context.Context, q *neededChecks, m *submission) (err error) {
 	if q == nil {
 		return nil
 	}
 	if m.Checks, err = s.runChecks(q, m.source); err == nil {
+		err = s.checkAccountWorks(ctx, q, m.Command)
+	}
+	if err == nil {
 		m.Checks.Hook, err = s.askHook(ctx, q, m.Command)
 	}
 	return err

@@ -3,8 +3,12 @@ package statement_test
 import (
 	"bytes"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"unicode"
+
+	"golang.org/x/text/unicode/bidi"
 
 	"pim-ssh/broker/statement"
 )
@@ -19,6 +23,7 @@ func oneCommand() statement.Request {
 func TestRequestForOneCommandMustNameOneAccountOnOneHost(t *testing.T) {
 	const scope = "one named host, starts now, and extends no grant"
 	text := func(s string) func(*statement.Request) { return func(r *statement.Request) { r.Command.Text = s } }
+	input := func(s string) func(*statement.Request) { return func(r *statement.Request) { r.Command.Input = s } }
 	for name, c := range map[string]struct {
 		change func(*statement.Request)
 		want   string // part of the error; "" if the request is valid
@@ -29,10 +34,17 @@ func TestRequestForOneCommandMustNameOneAccountOnOneHost(t *testing.T) {
 		"1001 bytes":                   {text(strings.Repeat("x", 1001)), "1001 bytes"},
 		"no text":                      {text(""), "empty"},
 		"only spaces":                  {text("  "), "empty"},
-		"a control character first":    {text("\x1fid"), "byte 1 is not"},
-		"a second line":                {text("id\nsh"), "byte 3 is not"},
-		"DEL":                          {text("id\x7f"), "byte 3 is not"},
-		"a Cyrillic letter":            {text("\u0456d"), "byte 1 is not"},
+		"a control character first":    {text("\x1fid"), `byte 1, "\x1f", is not`},
+		"a second line":                {text("id\nsh"), `byte 3, "\n", is not`},
+		"DEL":                          {text("id\x7f"), "byte 3"},
+		"a Cyrillic letter":            {text("\u0456d"), "byte 1, \"\u0456\", is not"},
+		"input in several scripts":     {input("größe\t= 日本 отчёт 🙂\n"), ""},
+		"16 KiB that JSON doubles":     {input(strings.Repeat(`"`, 16384)), ""},
+		"one byte more":                {input(strings.Repeat("x", 16385)), "16385 bytes"},
+		"Windows line endings":         {input("a\nb\r\n"), `line 2 has U+000D, a Windows line ending`},
+		"a byte order mark":            {input("\ufeffa"), "byte order mark"},
+		"Latin-1":                      {input("gr\xf6\xdfe"), "line 1 is not UTF-8"},
+		"an escape sequence":           {input("\x1b[2K"), "control character"},
 		"no account":                   {func(r *statement.Request) { r.Command.Account = "" }, "account"},
 		"an invalid account":           {func(r *statement.Request) { r.Command.Account = "a b" }, "account"},
 		"two hosts":                    {func(r *statement.Request) { r.Hosts = request().Hosts }, scope},
@@ -71,6 +83,30 @@ func FuzzCheckCommandText(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		if err := statement.CheckCommandText(text); (err == nil) != (readable.MatchString(text) && len(text) <= 1000) {
 			t.Errorf("%q: got %v", text, err)
+		}
+	})
+}
+
+func TestInputHasNoCharacterThatUnicodeHidesOrWritesRightToLeft(t *testing.T) {
+	for r := range unicode.MaxRune + 1 {
+		isHidden := unicode.In(r, unicode.Cc, unicode.Cf, unicode.Co, unicode.Z, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
+		class, _ := bidi.LookupRune(r)
+		isReversed := unicode.IsPrint(r) && slices.Contains([]bidi.Class{bidi.R, bidi.AL, bidi.AN}, class.Class())
+		if (isHidden || isReversed) && !strings.ContainsRune(" \t\n", r) && statement.CheckCommandInput(string(r)) == nil {
+			t.Errorf("%U is accepted", r)
+		}
+	}
+}
+
+func FuzzCheckCommandInput(f *testing.F) {
+	for _, seed := range []string{"größe\t1\n", "", "a\r\n", "\xff", "\u202e", "\x00"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, input string) {
+		r := oneCommand()
+		r.Command.Input = input
+		if _, err := statement.Encode(r); (err == nil) != (statement.CheckCommandInput(input) == nil) || (err == nil && strings.Contains(input, "\x00")) {
+			t.Errorf("%q: got %v", input, err)
 		}
 	})
 }

@@ -43,7 +43,7 @@ func addNotifyCommand(flags *flag.FlagSet) program.Action {
 		}
 		return nil
 	})
-	quiet := flags.Bool("quiet", false, "leave out routine alerts, which need nobody's attention")
+	quiet := flags.Bool("quiet", false, "leave out routine alerts, and the outcomes of single commands")
 	return func(ctx context.Context, args []string) error {
 		return addNotify(ctx, args[0], args[1], mentions, *quiet)
 	}

@@ -42,6 +42,12 @@ func TestOneCommandGrantRunsApprovedCommandAndNothingElse(t *testing.T) {
 	s := newCommandLab(t)
 	t.Run("output and exit codes", s.exitCodes)
 	t.Run("the grant gives nothing else", s.nothingElse)
+	t.Run("input", s.input)
+	t.Run("background jobs", s.backgroundJobs)
+	t.Run("what 255 means", s.exit255)
+	t.Run("a failed connection", s.failedConnection)
+	t.Run("approve --watch", s.watch)
+	t.Run("unusual accounts", s.unusualAccounts)
 	t.Run("a shared connection and a restarted agent", s.runsOnce)
 	t.Run("startup files and variables", s.startupFiles)
 	t.Run("sudo_from", s.sudoFrom)
@@ -158,11 +164,11 @@ const ownSSH = " -F none -i ~/held/key -o IdentitiesOnly=yes -o IdentityAgent=no
 
 // hold gets a grant for a command without starting it, so that alice can use its certificate with her own ssh. The grant
 // is returned when the test ends.
-func (s commandLab) hold(t *testing.T, text string) (grant string) {
+func (s commandLab) hold(t *testing.T, text string, flags ...string) (grant string) {
 	t.Helper()
 	s.desk(t, "mkdir -p ~/held").Want(t, 0)
 	s.Put(t, "desk", "/home/alice/held/ssh", 0o755, []byte(heldSSH))
-	run := s.begin(t, append([]string{"env", "PATH=/home/alice/held:/usr/bin:/bin"}, runLine("quick", "postgres", text)...)...)
+	run := s.begin(t, append([]string{"env", "PATH=/home/alice/held:/usr/bin:/bin"}, runLine("quick", "postgres", text, flags...)...)...)
 	run.Expect(t, "holding the key", timeout)
 	found := regexp.MustCompile(`/run-(g-\w+)/key in (\d+)`).FindStringSubmatch(run.Output())
 	if found == nil {
@@ -433,6 +439,10 @@ func (s commandLab) withSetup(t *testing.T) {
 	if got := s.As(t, "erin", "pim-ssh", "run", "postgres@db1", "--why", "test", "--", "id", "-un").Want(t, 0); got.Out+got.Err != "postgres\n" {
 		t.Errorf("output %q, errors %q", got.Out, got.Err)
 	}
+
+	// An alias gives the account. ssh runs pim-ssh's hooks, which must leave the error file alone.
+	s.As(t, "erin", "sh", "-ec", `printf 'Host prod\nHostName db1\nUser postgres\n' >>~/.ssh/config; sed -i '/^Fork/d' ~/.ssh/config
+		PIM_SSH_ERROR_FILE=error pim-ssh run prod --why test -- 'id -un; sleep 1' | { read -r account; test "$account" = postgres -a ! -s error; }`).Want(t, 0)
 }
 
 func (s commandLab) forceCommand(t *testing.T) {

@@ -3,6 +3,7 @@
 package lab
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,9 +20,9 @@ import (
 // a new key and no settings.
 func TestScriptingGuideWorksAsWritten(t *testing.T) {
 	parallel(t)
-	r := newGuideReader(t, labtest.Up(t, "--brokers", "1", "--hosts", "1", "--unrecorded"))
-	wait.Within(t, "db1 to say which policies it reads", timeout, func() bool {
-		return strings.Contains(r.pim(t, "dave", "host", "list").Out, "ready")
+	r := newGuideReader(t, labtest.Up(t, "--brokers", "1", "--hosts", "2", "--unrecorded"))
+	wait.Within(t, "the hosts to say which policies they read", timeout, func() bool {
+		return strings.Count(r.pim(t, "dave", "host", "list").Out, "ready") >= 2
 	})
 	r.As(t, "mallory", "sh", "-ec", `ssh-add -D; rm -rf .ssh/* .config/pim-ssh .local/state/pim-ssh "$XDG_RUNTIME_DIR/pim-ssh"
 		ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519`).Want(t, 0)
@@ -30,9 +31,30 @@ func TestScriptingGuideWorksAsWritten(t *testing.T) {
 	r.edit = func(policy string) string { return strings.Replace(policy, "\nroles:\n", "\n"+roles, 1) }
 
 	r.followGuide(t, scriptsGuide, guideChecks{
-		"Run a command": func(t *testing.T, follow func()) {
+		"Give it two roles": func(t *testing.T, follow func()) {
+			r.after["pim-ssh policy edit"] = func(t *testing.T) { r.pim(t, "frank", "alerts", "ack", "all", "--why", "set up").Want(t, 0) }
 			follow()
-			r.pim(t, "mallory", "request", "robot-db@db1", "--why", "a shell", "--no-wait").Refused(t)
+			if !strings.Contains(r.output, "sshd") {
+				t.Errorf("look cannot read the journal:\n%s", r.output)
+			}
+			r.As(t, "mallory", "sh", "-ec", "for n in $(seq 15); do pim-ssh run look@web1 --why INC-7 -- uptime; done").Want(t, 0)
+			if alerts := r.pim(t, "frank", "alerts").Want(t, 0).Out; alerts != "" {
+				t.Errorf("looking has opened alerts:\n%s", alerts)
+			}
+		},
+		"Run a command": func(t *testing.T, follow func()) {
+			stock := read(t, filepath.Join(top, ".cache/nginx/etc/nginx/nginx.conf"))
+			r.give(t, "mallory$", "nginx.conf", stock)
+			r.give(t, "mallory$", "fix.sh", []byte("cd /srv\nsystemctl restart systemd-journald\nid -un >repaired\n"))
+			r.Exec(t, "web1", "mkdir", "-p", "/etc/nginx").Want(t, 0)
+			follow()
+			if !bytes.Equal(r.Get(t, "web1", "/etc/nginx/nginx.conf"), stock) || string(r.Get(t, "db1", "/srv/repaired")) != "root\n" {
+				t.Error("the repair has not happened")
+			}
+			if approvals := strings.Count(r.pim(t, "frank", "audit", "list", "--json").Out, `"kind":"DecisionFiled"`); approvals != 2 {
+				t.Errorf("the repair took %d approvals, want 2", approvals)
+			}
+			r.pim(t, "mallory", "request", "repair@db1", "--why", "a shell", "--no-wait").Refused(t)
 		},
 		"Sync the policy every night": func(t *testing.T, follow func()) {
 			r.Put(t, "desk", "/home/dave/update-users", 0o755,
@@ -44,7 +66,7 @@ func TestScriptingGuideWorksAsWritten(t *testing.T) {
 		},
 		"Follow the audit log": func(t *testing.T, follow func()) {
 			follow()
-			r.As(t, "frank", "grep", "-q", "df -h /", "events.jsonl").Want(t, 0)
+			r.As(t, "frank", "grep", "-q", "sh -se", "events.jsonl").Want(t, 0)
 		},
 		"Use the Go client": func(t *testing.T, _ func()) { r.runClientExamples(t) },
 	})

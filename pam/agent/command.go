@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/daemons"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/system"
@@ -36,18 +39,19 @@ var ErrCommandTaken = errors.New("the command of this grant has already been sta
 
 // TakeCommand gives a session's approved command to the first process that asks, and reports isNew. That process may
 // ask again, in case it lost the answer.
-func (a *Agent) TakeCommand(p *system.Peer) (s system.Session, text string, isNew bool, err error) {
+func (a *Agent) TakeCommand(p *system.Peer) (s system.Session, c statement.Command, isNew bool, err error) {
 	a.takingCommand.Lock()
 	defer a.takingCommand.Unlock()
 	s, g, launcher, err := a.commandSessionOf(p)
+	approved := statement.Command{Account: s.Account, Text: g.Command, Input: g.Input}
 	if err == nil {
 		_, err = a.ledger.Proved(g.Stem) // a revoked grant's sessions last until the loop has run
 	}
 	if err != nil {
-		return s, "", false, err
+		return s, c, false, err
 	}
 	if s.Launcher == launcher {
-		return s, g.Command, false, nil
+		return s, approved, false, nil
 	}
 
 	// The agent may have just restarted. pim-record waits 10 s for the answer.
@@ -57,28 +61,36 @@ func (a *Agent) TakeCommand(p *system.Peer) (s system.Session, text string, isNe
 		return err
 	})
 	if err != nil {
-		return s, "", false, err
+		return s, c, false, err
 	}
 	isFirst, err := a.config.AgentDir.MarkCommandTaken(g.Stem)
 	if err != nil {
-		return s, "", false, fmt.Errorf("cannot save that the command has started: %w", err)
+		return s, c, false, fmt.Errorf("cannot save that the command has started: %w", err)
 	}
 	if !isFirst {
-		return s, "", false, ErrCommandTaken
+		return s, c, false, ErrCommandTaken
 	}
 	a.updateSession(s, func(s *system.Session) { s.Launcher = launcher })
-	return s, g.Command, true, nil
+	return s, approved, true, nil
 }
 
 // NoteExit keeps a command's exit status for the report of its session's end. Only the process that took the command
-// may give it.
-func (a *Agent) NoteExit(p *system.Peer, status int) error {
+// may give it. The notice names what the command has left running, if anything.
+func (a *Agent) NoteExit(ctx context.Context, p *system.Peer, status int) (notice string, err error) {
 	s, _, launcher, err := a.commandSessionOf(p)
 	if err != nil || s.Launcher != launcher {
-		return errors.Join(err, errors.New("this process did not start the command"))
+		return "", errors.Join(err, errors.New("this process did not start the command"))
 	}
 	a.updateSession(s, func(s *system.Session) { s.Exit = &status })
-	return nil
+
+	unit, _ := a.cgroupOf(s.Stem) // a unit that is gone has no processes
+	all := daemons.Read(unit.Child(s.Name()))
+	delete(all, p.PID) // now that the command has exited, all of this process's children are daemons
+	found := slices.DeleteFunc(a.keepDHCPClient(ctx, s, all), func(d system.Stat) bool { return d.Parent != p.PID })
+	if len(found) > 0 {
+		notice = strings.TrimSuffix(a.daemonNotice(found, s.Stem, s.Account), " --scope") // which would not return
+	}
+	return notice, nil
 }
 
 func (a *Agent) commandSessionOf(p *system.Peer) (s system.Session, g ledger.Grant, process system.Process, err error) {

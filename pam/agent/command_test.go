@@ -3,6 +3,7 @@
 package agent
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -22,11 +23,13 @@ import (
 	"pim-ssh/pam/system"
 )
 
+var uptime = statement.Command{Account: "postgres", Text: "uptime", Input: "its input\n"}
+
 // grantCommand gives the host a grant for alice to run the command uptime as postgres.
 func (h *manualHost) grantCommand(role statement.RoleName) broker.Dossier {
 	h.t.Helper()
 	request := h.d.SignRequest("alice", role, "db1", 600, h.d.Keys["alice"], func(r *statement.Request) {
-		r.Command = statement.Command{Account: "postgres", Text: "uptime"}
+		r.Command = uptime
 	})
 	return h.give(broker.Dossier{Request: request, Decisions: []statement.Proof{h.d.Approve("bob", request, nil)}})
 }
@@ -44,14 +47,14 @@ func (h *manualHost) beside(p *system.Peer) *system.Peer {
 
 func (h *manualHost) wantCommand(p *system.Peer, wantNew bool) {
 	h.t.Helper()
-	if _, text, isNew, err := h.TakeCommand(p); text != "uptime" || isNew != wantNew || err != nil {
+	if _, text, isNew, err := h.TakeCommand(p); text != uptime || isNew != wantNew || err != nil {
 		h.t.Errorf("got %q, new: %t, %v; want uptime, new: %t", text, isNew, err, wantNew)
 	}
 }
 
 func (h *manualHost) wantNoCommand(p *system.Peer, why string) {
 	h.t.Helper()
-	if _, text, isNew, err := h.TakeCommand(p); text != "" || isNew || err == nil || !strings.Contains(err.Error(), why) {
+	if _, text, isNew, err := h.TakeCommand(p); text != (statement.Command{}) || isNew || err == nil || !strings.Contains(err.Error(), why) {
 		h.t.Errorf("got %q, new: %t, %v; want a refusal with %q", text, isNew, err, why)
 	}
 }
@@ -65,6 +68,28 @@ func TestLoginUnderOneCommandGrantIsForcedToRunThatCommand(t *testing.T) {
 		principals, _ := h.ask(&wire.Principals{Account: "postgres", KeyType: cert[1], Certificate: cert[2], CA: ca[1]}, &system.Peer{})
 		if login := h.wantSession(open, h.process(0, "sshd"), *d); !principals.Allow || principals.Record != want || login.Record != want {
 			t.Errorf("pim-principals is told %+v, and PAM %+v; want %q", principals, login, want)
+		}
+	}
+}
+
+func TestHostRefusesInputThatWasChangedAfterTheApproval(t *testing.T) {
+	h := newManualHost(t, nil)
+	sign := func(input string) statement.Proof {
+		return h.d.SignRequest("alice", "db-admin", "db1", 600, h.d.Keys["alice"], func(r *statement.Request) {
+			r.Command = statement.Command{Account: "postgres", Text: "sh", Input: input}
+		})
+	}
+	approved := sign("uptime")
+	approval := []statement.Proof{h.d.Approve("bob", approved, nil)}
+	byBroker := approved
+	byBroker.Payload = bytes.Replace(approved.Payload, []byte("uptime"), []byte("reboot"), 1)
+
+	h.m.Clock.Stop()
+	for name, request := range map[string]statement.Proof{"the holder": sign("reboot"), "a broker": byBroker, "nobody": approved} {
+		d := broker.Dossier{Request: request, Decisions: approval}
+		_ = h.takeGrant(d) // what counts is the ledger
+		if g, err := h.ledger.Proved(d.Stem()); (err == nil) != (name == "nobody") || (err == nil && g.Input != "uptime") {
+			t.Errorf("changed by %s: got %q, %v", name, g.Input, err)
 		}
 	}
 }
@@ -164,13 +189,17 @@ func TestApprovedCommandIsRefusedIfItsStartCannotBeSaved(t *testing.T) {
 func TestOnlyProcessThatStartedCommandMayReportExitStatus(t *testing.T) {
 	h := newManualHost(t, nil)
 	launcher := h.shell("postgres", h.grantCommand("db-admin"))
-	if h.NoteExit(launcher, 0) == nil {
+	noteExit := func(p *system.Peer, status int) error {
+		_, err := h.NoteExit(t.Context(), p, status)
+		return err
+	}
+	if noteExit(launcher, 0) == nil {
 		t.Error("accepted a status before the command started")
 	}
 	h.wantCommand(launcher, true)
-	h.must(h.NoteExit(launcher, 3))
+	h.must(noteExit(launcher, 3))
 	for _, other := range []*system.Peer{h.beside(launcher), h.shell("postgres", h.grant("alice", "db-admin", 600))} {
-		if h.NoteExit(other, 0) == nil {
+		if noteExit(other, 0) == nil {
 			t.Error("accepted a status from another process")
 		}
 	}

@@ -286,7 +286,7 @@ static bool may_set_environment(pam_handle_t *pamh)
 
 	if (!pw || snprintf(path, sizeof path, "%s/.pam_environment", pw->pw_dir) >= (int)sizeof path)
 		return true;
-	if (access(path, F_OK) != 0 && errno == ENOENT)
+	if (access(path, F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR))
 		return false;
 	(void)pam_prompt(pamh, PAM_ERROR_MSG, NULL, "pim-ssh: a single command is refused while %s may exist; remove that file", path);
 	return true;

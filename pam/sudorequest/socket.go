@@ -39,7 +39,7 @@ func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 	var active inflight.Counter[uint32] // by uid
 
 	err := d.Serve(ctx, func(t *agent.Conn) {
-		if err := s.answerRequest(t, &active); err != nil {
+		if err := s.answerRequest(ctx, t, &active); err != nil {
 			s.c.Log.Debug("cannot answer pim-ssh sudo", "error", err)
 		}
 		t.Close()
@@ -50,7 +50,7 @@ func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 	}
 }
 
-func (s *Server) answerRequest(t *agent.Conn, active *inflight.Counter[uint32]) error {
+func (s *Server) answerRequest(ctx context.Context, t *agent.Conn, active *inflight.Counter[uint32]) error {
 	p, err := system.SocketPeer(t.FD)
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
@@ -72,9 +72,10 @@ func (s *Server) answerRequest(t *agent.Conn, active *inflight.Counter[uint32]) 
 	case *wire.Ask:
 		answer = s.answer(q, p)
 	case *wire.Take:
-		answer = s.answerTake(p)
+		answer, input := s.answerTake(p)
+		return errors.Join(wire.WriteTaken(t, answer, input), t.CloseWrite())
 	case *wire.Exited:
-		answer = s.answerExited(q, p)
+		answer = s.answerExited(ctx, q, p)
 	default:
 		err = fmt.Errorf("unexpected query %T", q)
 	}

@@ -151,6 +151,9 @@ func (f *Folder) describeGrant(a *Access, own []event.Event) {
 		g.Role, strings.Join(summary.Where(g.Hosts, g.Labels), ", "), g.From, g.Until)
 	if r.IsCommand() {
 		a.addSentence("It allowed only this command, once, as %s: %s", r.Command.Account, r.Command.Text)
+		if r.Command.Input != "" {
+			a.addSentence("Its input was: %q", r.Command.Input)
+		}
 	} else {
 		a.addSentence("The role allowed: %s.", strings.Join(policyfile.Gives(checked.Role), "; "))
 	}

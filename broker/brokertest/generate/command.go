@@ -22,9 +22,13 @@ func fitsCommandsOnly(role policy.Role) bool {
 		len(role.Active)+len(role.Sudo)+len(role.Groups)+len(role.Permit) == 0 && !role.ByLabel
 }
 
-// LimitToCommand turns a plan into a request for one command on p.Host. The text differs from request to request.
+// LimitToCommand turns a plan into a request for one command on p.Host. The text differs from request to request,
+// and so does the input, which half of them have.
 func (p *Plan) LimitToCommand(account statement.Account) {
 	p.Request.Command = statement.Command{Account: account, Text: "journalctl | grep -F '" + p.Request.Nonce + "'"}
+	if p.Request.Nonce[0]%2 == 0 {
+		p.Request.Command.Input = "größe\t" + p.Request.Nonce + "\n"
+	}
 	p.Request.Hosts = []statement.HostName{p.Host.Name}
 	p.Request.Labels = nil
 }
@@ -58,5 +62,9 @@ var commandFlaws = []Flaw{
 	planFlaw("command: text at or beyond the limits", isCommand, func(d *Deployment, p *Plan) {
 		p.Request.Command.Text = Pick(d.Rand, "", "  ", "id\nsh", "id\tx", "id\x7f", "id \u202e", " id ~",
 			strings.Repeat("x", 1000), strings.Repeat("x", 1001))
+	}),
+	planFlaw("command: input at or beyond the limits", isCommand, func(d *Deployment, p *Plan) {
+		p.Request.Command.Input = Pick(d.Rand, "\n", "日本\t\n", "a\r\n", "\x1b[2K", "a\u202eb", "a\u200bb", "\ufeffa", "a\u00a0b", "\u05d0", "a\ufe0f",
+			strings.Repeat("\"", 16384), strings.Repeat("x", 16385))
 	}),
 }

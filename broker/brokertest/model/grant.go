@@ -25,6 +25,7 @@ type Grant struct {
 	Admin       string            // "operator", "auditor" or ""
 	Extends     string            // the ID of the grant whose sessions continue under this one
 	Command     string            // if set, a login may run only this command, and only once for the whole grant
+	Input       string            // all that the command may read
 	Ways        []Way
 	Rights      Role
 
@@ -58,7 +59,7 @@ func (c Chain) Prove(p GrantProof, published Published) (Grant, Reason) {
 func (c Chain) grant(r request, decisions []*message, published Published) (Grant, Reason) {
 	g := Grant{
 		ID: r.grantID, Person: r.Person, Role: r.Role, Account: r.by.account, Hosts: r.Hosts, Labels: r.Labels,
-		Keys: r.Keys, Admin: r.Admin, Extends: r.Extends, Command: r.Command.Text, Rights: r.rights(),
+		Keys: r.Keys, Admin: r.Admin, Extends: r.Extends, Command: r.Command.Text, Input: r.Command.Input, Rights: r.rights(),
 		request: r, since: c[r.Policy.Revision-1:], newest: r.Created,
 	}
 

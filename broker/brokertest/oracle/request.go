@@ -31,7 +31,7 @@ type Terms struct {
 	Hosts                          []string
 	Created, At, Expires, Duration int64
 	Reason, Ticket                 string
-	Account, Command               string // both are "" in a request for a shell
+	Account, Command, Input        string // all are "" in a request for a shell
 	IsExtension                    bool
 	Revision                       int // the policy revision that the requester had
 }
@@ -43,7 +43,7 @@ func (a Terms) requestsTheSame(b Terms, rules int) bool {
 		return false
 	}
 	return rules < rulesComparingTerms || (a.At == b.At && a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket &&
-		a.Account == b.Account && a.Command == b.Command)
+		a.Account == b.Account && a.Command == b.Command && a.Input == b.Input)
 }
 
 func (a Terms) begins() int64 { return max(a.Created, a.At) }
@@ -93,7 +93,8 @@ type Request struct {
 func TermsOf(r statement.Request) Terms {
 	return Terms{Person: string(r.Person), Role: string(r.Role), Hosts: names(r.Hosts), Created: int64(r.Created),
 		At: int64(r.At), Expires: int64(r.Expires), Duration: int64(r.Duration), Reason: r.Reason, Ticket: r.Ticket,
-		Account: string(r.Command.Account), Command: r.Command.Text, IsExtension: r.Extends != "", Revision: int(r.Policy.Revision)}
+		Account: string(r.Command.Account), Command: r.Command.Text, Input: r.Command.Input, IsExtension: r.Extends != "",
+		Revision: int(r.Policy.Revision)}
 }
 
 // ApprovalOf converts a signed decision to the oracle's Approval type.

@@ -229,6 +229,8 @@ var codes = map[Code]struct {
 	"id-missing": {4, "what typed", "no such {what}: {typed}", "pim-ssh status"},
 	"id-unreadable": {4, "what typed", "invalid {what} id {typed}: expected the start of an id such as r-7k2mq",
 		"pim-ssh status"},
+	"input-host-too-old": {11, "host version", "{host} runs pim-hostd {version}, but a command with input needs 0.8.0",
+		"ask an operator to upgrade the package pim-ssh-host there"},
 	"issuer-for-machines": {6, "issuer",
 		"identity provider {issuer} is configured only for workload identities, not for users", "pim-ssh policy show"},
 	"issuer-missing": {6, "issuer", "identity provider {issuer} is not listed under issuers in the policy",

@@ -161,3 +161,11 @@ func (d *Detector) role(name statement.RoleName) *roleUse {
 }
 
 func (d *Detector) useOf(r *Request) *use { return lists.GetOrAdd(d.role(r.Role).People, r.Person) }
+
+// GrantsOf counts a user's grants of a role.
+func (d *Detector) GrantsOf(user statement.Person, role statement.RoleName) int {
+	if r := d.Roles[role]; r != nil && r.People[user] != nil {
+		return r.People[user].Grants
+	}
+	return 0
+}

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policyfile/lint"
 	"pim-ssh/broker/protocol/feature"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
@@ -265,12 +266,14 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 	use.Unused = false
 	use.ByGroup = use.Eligible == 0
 
-	if d.isLearning() {
+	role := d.doc.Roles[r.Role]
+	action := role.OnAlert[policy.ManyActivations]
+	isLooking := d.Rules >= feature.RoutineLooking && r.CommandAs != "" && role.Approvals.None && !role.Emergency && !lint.GivesRoot(role)
+	if d.isLearning() || (isLooking && action == "") {
 		return
 	}
 
 	beyond := daily.OnLastDay - d.threshold(policy.ManyActivations)*max(daily.BusiestDay, quietDay)
-	action := d.doc.Roles[r.Role].OnAlert[policy.ManyActivations]
 	if beyond == 1 || (beyond > 1 && action != "") {
 		d.raise(policy.ManyActivations, r.alert(id), "%s: %d %s %s today; the previous daily maximum was %d",
 			r.Person, daily.OnLastDay, what, r.Role, daily.BusiestDay)

@@ -38,6 +38,38 @@ func TestCommandRequestIsDuplicateOnlyWithSameAccountAndCommand(t *testing.T) {
 	dep.refuse(broker.Conflict, dep.signCommand("uptime -p"))
 }
 
+func (dep *deployment) signInput(input string) statement.Proof {
+	dep.t.Helper()
+	return dep.signRequestWith(func(r *statement.Request) {
+		r.Command = statement.Command{Account: "postgres", Text: "sh", Input: input}
+	})
+}
+
+func TestInputNeedsRules11AndAHostOf080(t *testing.T) {
+	dep := newDeploymentUnder(t, 10)
+	if d, err := dep.file(dep.signInput("id")); broker.ReasonOf(err).Code != "rules-too-old" || len(d.Events) > 0 {
+		t.Errorf("got %v and the events %v", err, kinds(d.Events))
+	}
+
+	dep = newDeployment(t)
+	reportVersion := func(version string) {
+		dep.accept(dep.signReport("db1", statement.Report{What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: version}))
+	}
+	reportVersion("0.7.0")
+	dep.refuseWith("input-host-too-old", dep.signInput("id"))
+	reportVersion("0.8.0")
+	dep.accept(dep.signInput("id"))
+}
+
+func TestDifferentInputIsADifferentRequest(t *testing.T) {
+	dep := newDeployment(t)
+	for _, input := range []string{"", "id", "id\n"} {
+		dep.accept(dep.signInput(input))
+	}
+	dep.reload()
+	dep.refuse(broker.Conflict, dep.signInput("id"))
+}
+
 func TestSingleCommandGrantCannotBeExtended(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signCommand("uptime")

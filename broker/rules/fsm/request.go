@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -235,6 +236,8 @@ func checkRunsCommands(r statement.Request, name statement.HostName, reported *b
 	case !r.IsCommand() || reported == nil:
 	case releaseBefore070.MatchString(reported.Version):
 		return broker.Refuse(broker.Denied, "command-host-too-old", name, reported.Version)
+	case r.Command.Input != "" && strings.HasPrefix(reported.Version, "0.7."):
+		return broker.Refuse(broker.Denied, "input-host-too-old", name, reported.Version)
 	case reported.Mode == statement.Observing:
 		return broker.Refuse(broker.Denied, "command-host-observes", name)
 	}

@@ -9,8 +9,8 @@ import (
 // maxOldSealed is the largest encrypted TOTP secret that release 0.7.0 accepts, in bytes.
 const maxOldSealed = 16 << 10
 
-// needsRules11 reports whether a message is too new for brokers of release 0.7.0, because of a key that it names or is
-// signed with. See needsRules7.
+// needsRules11 reports whether a message is too new for brokers of release 0.7.0, because of a field, or of a key that
+// it names or is signed with. See needsRules7.
 func needsRules11(o statement.Opened) bool {
 	var keys []statement.Key
 	switch b := o.Body.(type) {
@@ -36,6 +36,9 @@ func needsRules11(o statement.Opened) bool {
 	case statement.Report:
 		keys = b.HostKeys
 	case statement.Request:
+		if b.Command.Input != "" {
+			return true
+		}
 		keys = b.Keys
 	}
 	return slices.ContainsFunc(keys, statement.Key.IsNewType) ||

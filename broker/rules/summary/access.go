@@ -50,6 +50,7 @@ type Access struct {
 	// Command is set if the grant is for one command, and comes from the signed request. It is not a sudo run, so
 	// SudoRuns and Commands leave it out.
 	Command        string         `json:"command,omitzero"`
+	Input          string         `json:"input,omitzero"`
 	CommandStarted statement.Time `json:"command_started,omitzero"` // by the host's clock
 	ExitStatus     *int           `json:"exit_status,omitzero"`     // see ExitOf
 
@@ -187,7 +188,7 @@ func (a *Access) Done() string {
 	}
 
 	if a.Command != "" {
-		parts = append(parts, "one command ("+a.Result()+")")
+		parts = append(parts, "one command"+WithInput(a.Input)+" ("+a.Result()+")")
 	} else {
 		add(a.Logins, "login", "logins")
 	}
@@ -268,8 +269,8 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 
 	if begins && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
 		s.byID[id] = &Access{ID: id, Person: row.Person, Custodians: row.Custodians, SignIn: row.SignIn, Role: row.Role,
-			Hosts: row.Hosts, Labels: row.Labels, Reason: row.Why, Ticket: row.Ticket, Command: row.Command, firstMessage: firstMessage,
-			requested: row.requested, firstLoggedAt: row.At}
+			Hosts: row.Hosts, Labels: row.Labels, Reason: row.Why, Ticket: row.Ticket, Command: row.Command, Input: row.Input,
+			firstMessage: firstMessage, requested: row.requested, firstLoggedAt: row.At}
 		s.all = append(s.all, s.byID[id])
 	} else if begins {
 		// The new access does not match the query. Forget any earlier one with the same ID, so that it is not credited

@@ -2,7 +2,9 @@ package summary
 
 import (
 	"fmt"
+	"strings"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/statement"
 )
 
@@ -58,5 +60,26 @@ func (e Event) forCommand() string {
 	if e.CommandAs == "" {
 		return ""
 	}
-	return " for one command as " + string(e.CommandAs)
+	return " for " + Granted(e.Role, e.CommandAs)
+}
+
+// Granted names what a request or grant is for: one command if it has an account for that, and otherwise its role.
+func Granted(role statement.RoleName, commandAs statement.Account) string {
+	if commandAs == "" {
+		return string(role)
+	}
+	return "one command as " + string(commandAs)
+}
+
+// WithInput returns text like " with 12 lines of input", or "" if there is none.
+func WithInput(input string) string {
+	if input == "" {
+		return ""
+	}
+	return " with " + InputSize(input)
+}
+
+// InputSize returns text like "12 lines of input".
+func InputSize(input string) string {
+	return text.Count(1+strings.Count(strings.TrimSuffix(input, "\n"), "\n"), "line") + " of input"
 }

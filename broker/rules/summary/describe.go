@@ -198,7 +198,8 @@ func describeRequest(e *event.RequestFiled, row *Event) string {
 	row.signed = &r.Head
 	row.Command = r.Command.Text
 	row.CommandAs = r.Command.Account
-	what := "requests " + string(e.Role) + row.forCommand()
+	row.Input = r.Command.Input
+	what := "requests " + string(e.Role) + row.forCommand() + WithInput(row.Input)
 	if r.At != 0 {
 		what += " from " + r.At.String()
 	}

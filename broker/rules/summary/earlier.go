@@ -16,6 +16,20 @@ type Earlier struct {
 	// More is true if grants within EarlierPeriod may be missing from the list.
 	More       bool                                   `json:"more"`
 	Enrolments map[statement.HostName]statement.Proof `json:"enrolments"`
+	Before     `json:",embed"`
+}
+
+// Before is what only the brokers report about a requester's past.
+type Before struct {
+	Total  int     `json:"total,omitzero"` // all their grants of the role
+	Denial *Denial `json:"denial,omitzero"`
+}
+
+// Denial is the latest denial of the same command and input, on the same host.
+type Denial struct {
+	By  statement.Person `json:"by"`
+	At  statement.Time   `json:"at"`
+	Why string           `json:"why"`
 }
 
 // EarlierGrant describes one of a requester's past grants. The Outline is the brokers' unverified summary. The other

@@ -53,6 +53,7 @@ type Event struct {
 
 	// CommandAs is set in the rows about a request for one command, and names the command's account.
 	CommandAs  statement.Account `json:"command_as,omitzero"`
+	Input      string            `json:"-"`                    // the command's input, in the row of its request; too long for a SIEM
 	ExitStatus *int              `json:"exit_status,omitzero"` // see ExitOf
 
 	requested uint64 // the policy revision under which the request was signed

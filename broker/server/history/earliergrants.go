@@ -16,6 +16,7 @@ import (
 const (
 	maxEarlier     = 5
 	maxLookedAt    = 200     // how many requests are examined, including those that the user only approved or denied
+	maxCompared    = 50      // how many of them are searched for a denial of the same command
 	maxReportsRead = 500     // host reports per grant
 	maxBytesRead   = 4 << 20 // bytes of signed messages per grant
 )
@@ -29,7 +30,12 @@ func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earl
 	}
 
 	threads := h.threadsOf(summary.Question{Person: filed.Person, Role: filed.Role}, now.Add(-summary.EarlierPeriod), maxLookedAt+2)
-	for i, t := range slices.DeleteFunc(threads, func(t thread) bool { return t.ID == string(id) }) {
+	threads = slices.DeleteFunc(threads, func(t thread) bool { return t.ID == string(id) })
+	h.WithDetector(func(d *alert.Detector) { answer.Total = d.GrantsOf(filed.Person, filed.Role) })
+	if answer.Denial, err = h.denialOfSame(threads[:min(len(threads), maxCompared)], filed); err != nil {
+		return answer, err
+	}
+	for i, t := range threads {
 		answer.More = i == maxLookedAt
 		if answer.More {
 			break
@@ -54,6 +60,28 @@ func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earl
 
 	answer.More = answer.More || h.hasArchivedSince(now.Add(-summary.EarlierPeriod))
 	return answer, nil
+}
+
+// denialOfSame returns the latest denial of the command that a request is for, or nil.
+func (h *History) denialOfSame(threads []thread, like *event.RequestFiled) (*summary.Denial, error) {
+	wanted := summary.Body[statement.Request](like.Proof)
+	for _, t := range threads {
+		if !wanted.IsCommand() || t.First < h.First() {
+			continue
+		}
+		past, err := h.pastRequest(t)
+		if err != nil {
+			return nil, err
+		}
+		if decisions := past.Dossier.Decisions; past.State == broker.StateDenied && len(decisions) > 0 {
+			r := summary.Body[statement.Request](past.Dossier.Request)
+			if r.Person == wanted.Person && r.Command == wanted.Command && slices.Equal(r.Hosts, wanted.Hosts) {
+				d := summary.Body[statement.Decision](decisions[len(decisions)-1])
+				return &summary.Denial{By: d.Person, At: d.Created, Why: d.Reason}, nil
+			}
+		}
+	}
+	return nil, nil
 }
 
 // threadsOf returns the latest threads that match q's user, role and host, newest first. The index only appends to a

@@ -24,6 +24,7 @@ type circumstances struct {
 func (q *queue) withCircumstances(m message) message {
 	if m.CommandAs != "" {
 		m.Command = "" // it may hold a secret, so only a SIEM export gets it
+		m.Input = ""
 	}
 	if m.Kind == summary.KindAlert || m.ByHost() {
 		return m

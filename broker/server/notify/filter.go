@@ -163,6 +163,8 @@ func (f filter) wants(m message, needsApproval bool) bool {
 		return true
 	case (topic == requests || topic == outcomes) && !needsApproval:
 		return false // a request that needs no approval keeps nobody waiting, so do not notify
+	case topic == outcomes && m.CommandAs != "" && slices.Contains(f.topics, requests) && slices.Contains(f.topics, openAlerts):
+		return false // a quiet destination; commands are many, and whoever runs one sees the outcome
 	default:
 		return slices.Contains(f.topics, topic)
 	}

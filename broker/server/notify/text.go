@@ -57,11 +57,9 @@ func (m message) note() note {
 // title returns a one-line summary of the message. It contains names, but no free text from users or hosts.
 func (m message) title() string {
 	hosts := summary.Some(m.Scope(), ", ")
-	access := fmt.Sprintf("%s on %s", m.Role, cmp.Or(hosts, summary.AdminScope))
+	access := fmt.Sprintf("%s on %s", summary.Granted(m.Role, m.CommandAs), cmp.Or(hosts, summary.AdminScope))
 	if m.extends != "" {
 		access = "an extension of " + access
-	} else if m.CommandAs != "" {
-		access = fmt.Sprintf("one command as %s on %s", m.CommandAs, hosts)
 	}
 
 	switch topic := topics[m.Kind]; {
@@ -81,6 +79,8 @@ func (m message) title() string {
 	case m.passkey != "":
 		return fmt.Sprintf("a passkey of %s %s %s for %s", m.Actor,
 			cmp.Or(results[m.Kind], verdicts[statement.Verdict(m.Detail)]), access, m.Person)
+	case m.Kind == "GrantReturned" && m.CommandAs != "":
+		return fmt.Sprintf("%s for %s has ended", access, m.Person)
 	case topic != "":
 		return m.outcomeTitle(fmt.Sprintf("%s for %s is %s", access, m.Person, results[m.Kind]))
 	default:

@@ -343,7 +343,9 @@ func TestNotificationLabelsExtensionRequestAsExtension(t *testing.T) {
 // A command may hold a secret, and more users read a chat than the audit log.
 func TestNotificationsLeaveOutACommandsText(t *testing.T) {
 	s := newStory(t, Destination{}, nil)
-	g := s.file("alice", func(r *statement.Request) { r.Command = statement.Command{Account: "postgres", Text: "psql hunter2"} })
+	g := s.file("alice", func(r *statement.Request) {
+		r.Command = statement.Command{Account: "postgres", Text: "psql hunter2", Input: "hunter2\n"}
+	})
 	g.Command = "psql hunter2"
 	g.Accounts = []statement.Account{"postgres"}
 	s.log.Open(g, "bob")
@@ -352,6 +354,16 @@ func TestNotificationsLeaveOutACommandsText(t *testing.T) {
 		t.Errorf("a webhook would get these fields: %s", queued)
 	}
 	s.want("alice requests one command as postgres on db1 for 1h", "by bob: one command as postgres on db1 for alice is granted")
+}
+
+func TestQuietDestinationGetsOneMessageForACommand(t *testing.T) {
+	s := newStory(t, Destination{Events: []string{requests, outcomes, openAlerts}}, nil)
+	g := s.file("alice", func(r *statement.Request) { r.Command = statement.Command{Account: "postgres", Text: "psql"} })
+	g.Command = "psql"
+	g.Accounts = []statement.Account{"postgres"}
+	s.log.Open(g, "bob")
+	s.log.Open(s.file("erin", nil), "bob")
+	s.want("alice requests one command", "erin requests db-admin", "db-admin on db1 for erin is granted")
 }
 
 func TestRevocationNoticeForRemovedUserCitesPolicyChange(t *testing.T) {

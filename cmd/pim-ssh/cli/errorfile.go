@@ -31,7 +31,7 @@ func WithCode(code broker.Code, err error) error {
 // output stream would do, because a command that pim-ssh runs can write anything to both.
 func (e *Env) WriteErrorFile(err error) {
 	path := e.Getenv("PIM_SSH_ERROR_FILE")
-	if path == "" {
+	if path == "" || e.Command == "match" || e.Command == "known-hosts" { // ssh runs these for somebody else
 		return
 	}
 	var line []byte
@@ -47,11 +47,14 @@ func (e *Env) WriteErrorFile(err error) {
 func newErrorJSON(err error) errorJSON {
 	out := errorJSON{Message: err.Error(), Hint: hintOf(err)}
 	var late *TimedOut
+	var failed *CommandFailed
 	switch code := ExitCode(err); {
 	case errors.As(err, new(*Interrupted)):
 		out.Kind = "interrupted"
-	case errors.As(err, new(*CommandFailed)):
+	case errors.As(err, &failed):
+		out.Request = failed.Request
 		out.Kind = "command"
+		out.Code = broker.ReasonOf(err).Code
 	case code == exitUsage:
 		out.Kind = "usage"
 	case code == exitIncomplete:

@@ -101,11 +101,18 @@ func (e *Interrupted) Unwrap() error { return e.While }
 
 // CommandFailed passes on the exit code of a command that pim-ssh ran for the user.
 type CommandFailed struct {
-	Name string // if it is empty, nothing is printed, because the command explains its own failure
-	Code int
+	Name    string // if it is empty, nothing is printed, because the command explains its own failure
+	Code    int
+	Why     error            // set if the code alone does not say how the command ended; a *broker.Error with a code
+	Request broker.RequestID // set with Why
 }
 
+func (e *CommandFailed) Unwrap() error { return e.Why }
+
 func (e *CommandFailed) Error() string {
+	if e.Why != nil {
+		return e.Why.Error()
+	}
 	return fmt.Sprintf("%s failed with exit code %d", cmp.Or(e.Name, "the command"), e.Code)
 }
 
@@ -147,7 +154,7 @@ func Cause(err error) error {
 
 // ShowError prints what went wrong and what to type next.
 func (e *Env) ShowError(err error) {
-	if failed, is := errors.AsType[*CommandFailed](err); err == nil || errors.Is(err, ErrNo) || (is && failed.Name == "") {
+	if failed, is := errors.AsType[*CommandFailed](err); err == nil || errors.Is(err, ErrNo) || (is && failed.Name == "" && failed.Why == nil) {
 		return
 	}
 

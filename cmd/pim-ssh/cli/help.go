@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -73,6 +74,9 @@ func commandLines(cmd *cobra.Command) string {
 	return b.String()
 }
 
+// RefusedFlags is the annotation that lists the global flags that a command's help leaves out.
+const RefusedFlags = "refused flags"
+
 // ownFlags returns a command's flags, except for the global flags and --help.
 func ownFlags(cmd *cobra.Command) *pflag.FlagSet { return flagsOf(cmd, false) }
 
@@ -80,8 +84,9 @@ func globalFlags(cmd *cobra.Command) *pflag.FlagSet { return flagsOf(cmd, true) 
 
 func flagsOf(cmd *cobra.Command, global bool) *pflag.FlagSet {
 	chosen := pflag.NewFlagSet(cmd.Name(), pflag.ContinueOnError)
+	unlisted := strings.Fields("help " + cmd.Annotations[RefusedFlags])
 	add := func(flag *pflag.Flag) {
-		if isGlobal := cmd.Root().PersistentFlags().Lookup(flag.Name) == flag; isGlobal == global && flag.Name != "help" {
+		if isGlobal := cmd.Root().PersistentFlags().Lookup(flag.Name) == flag; isGlobal == global && !slices.Contains(unlisted, flag.Name) {
 			shown := *flag
 			if flag.Value.Type() == "bool" {
 				shown.Value = struct{ pflag.Value }{flag.Value} // hides IsBoolFlag, for which pflag appends [=true|false]

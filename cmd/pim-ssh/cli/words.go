@@ -25,12 +25,24 @@ func PlainState(text string) string {
 	return text
 }
 
+// PlainStateOf is PlainState for a grant that may be for a command. pim-ssh run returns such a grant when the command has
+// finished, so "cancelled" would mislead.
+func PlainStateOf(text, command string) string {
+	if rest, found := strings.CutPrefix(text, "returned"); found && command != "" {
+		return "ended" + rest
+	}
+	return PlainState(text)
+}
+
 // State applies PlainState on a terminal. Piped output keeps the released words, because scripts match them.
-func (e *Env) State(text string) string {
+func (e *Env) State(text string) string { return e.StateOf(text, "") }
+
+// StateOf applies PlainStateOf on a terminal.
+func (e *Env) StateOf(text, command string) string {
 	if e.Term.Columns() == 0 {
 		return text
 	}
-	return PlainState(text)
+	return PlainStateOf(text, command)
 }
 
 // ShortID abbreviates an ID for messages. Commands accept an unambiguous prefix of an ID.

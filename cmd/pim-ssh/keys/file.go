@@ -114,7 +114,8 @@ func (f *File) askPassphrase(data []byte) (ssh.Signer, error) {
 	}
 	passphrase, err := f.term.Passphrase(f.ctx(), "passphrase for "+f.Path)
 	if errors.Is(err, term.ErrNoInput) {
-		return nil, broker.Refusef(broker.Invalid, "ssh-add "+f.Path, "key %s requires a passphrase: %w", f.Path, err)
+		return nil, broker.Refusef(broker.Invalid, "ssh-add "+f.Path+"; a job from cron also needs your SSH_AUTH_SOCK, or a key without a passphrase",
+			"key %s requires a passphrase: %w", f.Path, err)
 	}
 	if err != nil {
 		return nil, err

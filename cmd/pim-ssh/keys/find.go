@@ -88,8 +88,7 @@ func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key)
 	}
 
 	if agentErr != nil {
-		return nil, broker.Refusef(broker.Invalid, "eval $(ssh-agent); ssh-add, or join again with --key FILE", "%w",
-			agentErr)
+		return nil, broker.Refusef(broker.Invalid, "add --key FILE, or set SSH_AUTH_SOCK to an ssh-agent that has your key", "%w", agentErr)
 	}
 	if name != "" {
 		return nil, broker.Refusef(broker.Denied, Hint, "key %s is not in the ssh-agent, or the policy does not list "+

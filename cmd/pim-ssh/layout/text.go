@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/lib/text"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -23,6 +24,9 @@ var functions = template.FuncMap{
 	"unverified": func() template.HTML { return unverifiedMark },
 	"short":      func(id any) string { return escape(cli.ShortID(fmt.Sprint(id))) },
 	"verdict":    requestview.VerdictText,
+	"shell":      func(command string) string { return strings.Join(term.Listing(command), "\n") },
+	"listing":    term.Listing,
+	"inputSize":  summary.InputSize,
 	"count":      text.Count,
 }
 

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// CheckNoInput fails if standard input is a pipe or a file with unread bytes. An approved command gets no input, so
+// CheckNoInput fails if standard input is a pipe or a file with unread bytes. A command gets only approved input, so
 // "cat >FILE" would empty the file. The check neither blocks nor consumes anything, because the caller's shell may be
 // reading from the same input.
 func CheckNoInput() error {
@@ -22,6 +22,6 @@ func CheckNoInput() error {
 	if unread == 0 {
 		return nil
 	}
-	return cli.Usage("put the data into the command's text; if it is not meant for the command, add </dev/null",
+	return cli.Usage("add --input -, so that it is approved too; if it is not meant for the command, add </dev/null",
 		"standard input has data, but the command would get none, because nobody has approved that data")
 }

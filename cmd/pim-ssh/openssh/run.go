@@ -7,7 +7,6 @@ import (
 	"crypto"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -33,13 +32,16 @@ type Target struct {
 	entry   hostEntry
 }
 
-// FindTarget resolves ACCOUNT@HOST as ssh would.
+// FindTarget resolves [ACCOUNT@]HOST as ssh would.
 func FindTarget(ctx context.Context, c *cli.Connection, login string) (t Target, err error) {
 	account, name := SplitLogin(login)
-	if t.Account, err = statement.ParseAccount(account); err != nil {
-		return t, cli.Usage("pim-ssh run root@db1 …", "the target must be ACCOUNT@HOST: %v", err)
-	}
 	t.entry = hostEntryOf(ctx, name, nil)
+	if account == "" {
+		account = t.entry.account(ctx, nil)
+	}
+	if t.Account, err = statement.ParseAccount(account); err != nil {
+		return t, cli.Usage("pim-ssh run root@db1 …", "the target must be ACCOUNT@HOST, or an ssh alias with a User: %v", err)
+	}
 	if t.Host, err = t.entry.fetch(ctx, c); err != nil {
 		return t, err
 	}
@@ -55,11 +57,18 @@ func CommandKeyDir(env *cli.Env, grant broker.GrantID) (string, error) {
 	return filepath.Join(runtime, "run-"+string(grant)), err
 }
 
+// ErrNoLogin means that ssh failed before the command could start. It does not say whether the host refused the login.
+var ErrNoLogin = errors.New("ssh could not log in")
+
+// afterWindow is how long ssh may go on after the grant has expired. The host has ended the session by then, so the
+// connection is dead.
+const afterWindow = 15 * time.Second
+
 // RunCommand logs in with a command's grant, and passes on the command's output. It returns the exit status as
 // pim-record gives it. An error means that this call did not start the command.
-func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.GrantID, private crypto.Signer,
+func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.Grant, private crypto.Signer,
 	certificate *ssh.Certificate) (int, error) {
-	dir, err := CommandKeyDir(c.Env, grant)
+	dir, err := CommandKeyDir(c.Env, grant.ID)
 	if err != nil {
 		return 0, err
 	}
@@ -80,7 +89,11 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.G
 	// A shared connection would run under another grant, and the host allows no forwarding and no terminal.
 	options := append(id.options(), "IgnoreUnknown *", "KnownHostsCommand none", "StdinNull no", "ForkAfterAuthentication no", "SessionType default",
 		"ControlPath none", "ClearAllForwardings yes", "ForwardAgent no", "ForwardX11 no", "RequestTTY no", "RemoteCommand none",
-		"AddKeysToAgent no", "PreferredAuthentications publickey")
+		"AddKeysToAgent no", "PreferredAuthentications publickey",
+		"ConnectTimeout 60",                                // leaves time to try again with the same approval
+		"ServerAliveInterval 30", "ServerAliveCountMax 10") // so that a NAT does not forget a silent command
+	ctx, cancel := context.WithTimeout(ctx, grant.Until.Sub(c.Clock()).Std()+afterWindow)
+	defer cancel()
 	cmd := exec.CommandContext(ctx, "ssh", append(sshArguments(t.entry, t.Host, t.Account, "GlobalKnownHostsFile "+hostKeys, options),
 		"false")...) // the host ignores this command
 	cmd.Env = append(os.Environ(), preparedSSH+"="+string(t.Account)+"@"+t.entry.addressOf(t.Host))
@@ -88,24 +101,23 @@ func RunCommand(ctx context.Context, c *cli.Connection, t Target, grant broker.G
 	cmd.Stderr = stderr
 	cmd.WaitDelay = time.Second
 	code, err := startWhenReady(cmd, c.Stdout, c.Stderr)
-	if err != nil && stderr.isUnreachable {
-		return 0, &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprint(t.Host.Token.Name, " ", cli.ErrProviderDown),
-			Hint: "repeat this command; to give up: pim-ssh cancel " + cli.ShortID(grant), Err: cli.ErrProviderDown}
+	if errors.Is(err, ErrNoLogin) && stderr.isRefused {
+		err = errNotStarted
 	}
-	return code, cli.WithHint(err, "pim-ssh show "+cli.ShortID(grant))
+	return code, cli.WithHint(err, "pim-ssh show "+cli.ShortID(grant.ID))
 }
 
-// sshErrors passes on ssh's error output, and notices when it cannot connect. Its exit code would not tell that from a
-// refused login.
+var errNotStarted = cli.Denied("", "the host did not start the command")
+
+// sshErrors passes on ssh's error output, and notices the one refusal that hosts do not report, because the PAM module
+// makes it without the agent.
 type sshErrors struct {
-	to            io.Writer
-	isUnreachable bool
+	to        io.Writer
+	isRefused bool
 }
 
 func (e *sshErrors) Write(p []byte) (int, error) {
-	if bytes.Contains(p, []byte("ssh: connect to host ")) || bytes.Contains(p, []byte("ssh: Could not resolve ")) {
-		e.isUnreachable = true
-	}
+	e.isRefused = e.isRefused || bytes.Contains(p, []byte("pim-ssh: a single command is refused"))
 	return e.to.Write(p)
 }
 
@@ -131,8 +143,10 @@ func startWhenReady(cmd *exec.Cmd, stdout, stderr io.Writer) (int, error) {
 	switch code := cmd.ProcessState.ExitCode(); {
 	case errInput != nil:
 		return 0, errInput
+	case !isReady && (code < 0 || code == statement.ExitUnknown):
+		return 0, ErrNoLogin
 	case !isReady || code == statement.ExitNotRun:
-		return 0, cli.Denied("", "the host did not start the command")
+		return 0, errNotStarted
 	case errors.Is(err, syscall.EPIPE): // the reader has seen enough, as in "pim-ssh run … | head"
 		return 128 + int(syscall.SIGPIPE), nil
 	case code < 0 || err != nil:

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -25,23 +26,21 @@ func ChooseRequest(ctx context.Context, c *cli.Connection, verb string, offered 
 
 	var lines []string
 	for _, r := range offered {
-		lines = append(lines, fmt.Sprintf("%s  %s  %s  %s │ %s", CurrentID(r), r.Person, requestview.StatusOf(r, c.Clock()),
-			cli.RoleAndScope(r.Role, r.Hosts, r.Labels), listedReason(r)))
+		what := cli.RoleAndScope(r.Role, r.Hosts, r.Labels) + " │ " + r.Reason
+		if r.IsCommand() {
+			what = fmt.Sprintf("%s@%s%s $ %s │ %s", r.Command.Account, r.Hosts[0], summary.WithInput(r.Command.Input), r.Command.Text, r.Reason)
+		}
+		lines = append(lines, fmt.Sprintf("%s  %s  %s  %s", CurrentID(r), r.Person, requestview.StatusOf(r, c.Clock()), what))
 	}
 
 	if len(offered) == 1 {
 		c.Term.Warn("%s", term.Brief(lines[0], c.Term.Columns()))
 		answer, err := c.Term.Ask(ctx, verb+" this one? [y/N]")
-		return offered[0], cmp.Or(err, checkPicked(answer))
+		if !slices.Contains([]string{"y", "yes", "1"}, strings.ToLower(answer)) {
+			err = cmp.Or(err, term.ErrNoChoice)
+		}
+		return offered[0], err
 	}
 	i, err := c.Term.Choose(ctx, verb+" which one?", lines)
 	return offered[i], err
-}
-
-// checkPicked returns an error unless the answer picks the only request on offer.
-func checkPicked(answer string) error {
-	if slices.Contains([]string{"y", "yes", "1"}, strings.ToLower(answer)) {
-		return nil
-	}
-	return term.ErrNoChoice
 }

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -25,10 +26,10 @@ import (
 
 // DecisionInput holds the user's input for a decision, from the flags of approve and deny.
 type DecisionInput struct {
-	Verdict statement.Verdict
-	Reason  string
-	Yes     bool
-	IsOnly  bool // the user gave no ID, and only one request is waiting
+	Verdict  statement.Verdict
+	Reason   string
+	Yes      bool
+	IsUnseen bool // the user did not name the request, so keys that they typed before its card count for nothing
 
 	// The remaining fields are used only for approvals.
 	Code     string // a TOTP or recovery code
@@ -76,21 +77,15 @@ func DecideByID(ctx context.Context, c *cli.Connection, id string, flags Decisio
 			c.Term.Warn("%s (%s risk)", s.Sentence, s.Risk.Level)
 			return nil
 		}
-		if flags.IsOnly {
-			// In release 0.6.0, a first "y" only picked the request. Scripts may still send it, so it must not sign.
-			c.Term.StderrCard(card)
-			answer, err := c.Term.Ask(ctx, fmt.Sprintf("%s type %q", question, flags.Verdict))
-			if err != nil || strings.EqualFold(answer, string(flags.Verdict)) {
-				return err
-			}
-			if err := checkPicked(answer); err != nil {
-				return err
-			}
-			card = term.Card{}
+		if flags.IsUnseen {
+			term.DropTypeahead()
 		}
 		return c.Agree(ctx, card, flags.Yes, question, cli.Invalid("", "not %s: nothing was signed", requestview.VerdictText(flags.Verdict)))
 	})
 }
+
+// linesOnScreen is how much input fits on a small terminal, above the rest of the card.
+const linesOnScreen = 10
 
 // Decide validates a choice, asks for the user's consent, signs and submits the decision, and prints the result.
 func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags DecisionInput, consent cli.Consent) error {
@@ -124,6 +119,10 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Deci
 	}
 	if len(decision.Hosts) > maxHostsInPrompt {
 		card = card.With([]term.Field{{Label: "only on", Join: ", ", Lines: text.Strings(decision.Hosts)}})
+	}
+	if strings.Count(r.Command.Input, "\n") > linesOnScreen {
+		card = card.With([]term.Field{{Label: "note", Weight: term.Notable, Lines: []string{
+			"read the input from line 1; if that has scrolled away, run:", "pim-ssh show " + cli.ShortID(r.ID()) + " | less"}}})
 	}
 	if err := consent(ctx, card, decisionQuestion(r, decision)); err != nil {
 		return err
@@ -225,7 +224,9 @@ const maxHostsInPrompt = 3
 
 func decisionQuestion(r client.Request, decision statement.Decision) string {
 	what := string(r.Role)
-	if r.IsCommand() {
+	if input := r.Command.Input; input != "" {
+		what = fmt.Sprintf("this command and its %s as %s", summary.InputSize(input), r.Command.Account)
+	} else if r.IsCommand() {
 		what = "this command as " + string(r.Command.Account)
 	}
 	if decision.Verdict == statement.Deny {

@@ -357,7 +357,7 @@ func endQuestion(r client.Request, revokes bool) string {
 		what = "grant of"
 		hosts = r.Grant.Hosts
 	}
-	return fmt.Sprintf("%s %s %s on %s?", whose, what, r.Role, cli.ShortScope(hosts, r.Labels))
+	return fmt.Sprintf("%s %s %s on %s?", whose, what, requestview.Granted(r), cli.ShortScope(hosts, r.Labels))
 }
 
 // HowToEnd returns how the user can end a request or its grant now, or "" if they cannot.

@@ -64,8 +64,9 @@ type endWatcher struct {
 	reports *reader.GrantReports // nil until the grant has been read
 
 	// The grant's user and hosts. Unlike the grant field, these are also set for a grant that could not be verified.
-	user  statement.Person
-	hosts []statement.HostName
+	user    statement.Person
+	hosts   []statement.HostName
+	granted string // the role, or one command
 }
 
 // readGrant fetches the grant, unless an earlier call has already done so.
@@ -83,6 +84,7 @@ func (w *endWatcher) readGrant(ctx context.Context, c *cli.Connection) error {
 	}
 	if err == nil {
 		w.grant = r.Grant
+		w.granted = requestview.Granted(r)
 		w.reports = reader.NewReports(c.Client).Of(r)
 		w.user = r.Person
 		w.hosts = r.Grant.Hosts
@@ -101,7 +103,7 @@ func (w *endWatcher) describe(ctx context.Context, c *cli.Connection) string {
 	if g == nil {
 		return cli.ShortID(w.id) + ", an unverified grant"
 	}
-	return fmt.Sprintf("%s's grant of %s on %s", g.Person, g.Role, cli.ShortScope(g.Hosts, g.Labels))
+	return fmt.Sprintf("%s's grant of %s on %s", g.Person, w.granted, cli.ShortScope(g.Hosts, g.Labels))
 }
 
 // read checks once which hosts have confirmed that the grant has ended. Even with an error, it may return the

@@ -275,6 +275,9 @@ func requestItem(r client.Request, now statement.Time) InboxItem {
 		item.reason = "see below"
 		item.command = term.Card{Title: item.Row[0] + ": " + requestview.NewSentence(r, now).String(),
 			Fields: []term.Field{requestview.CommandField(r.Command.Text), {Label: "why", Lines: []string{r.Reason}, Quoted: true}}}
+		if input := r.Command.Input; input != "" {
+			item.command = item.command.With([]term.Field{term.NewField("with", summary.InputSize(input)+", shown by approve and show")})
+		}
 	}
 	return item
 }

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -26,7 +27,8 @@ func warnOfOtherGrants(ctx context.Context, c *cli.Connection, user statement.Pe
 	}
 
 	for _, g := range others[:min(len(others), requestview.MaxWarnings)] {
-		c.Term.Warn("%s still has %s on %s until %s; to end it: pim-ssh revoke %s", user, g.Role,
+		granted := summary.Granted(g.Role, summary.Body[statement.Request](g.Dossier.Request).Command.Account)
+		c.Term.Warn("%s still has %s on %s until %s; to end it: pim-ssh revoke %s", user, granted,
 			cli.ShortScope(g.Hosts, g.Labels), c.Instant(g.Until), cli.ShortID(g.ID))
 	}
 	if !c.SeesEverything() || len(others) > requestview.MaxWarnings {

@@ -148,7 +148,7 @@ func statusRow(c *cli.Connection, r client.Request) []term.Cell {
 // listedReason is the column WHY. It leaves out a command's text, because a part of a command can mislead.
 func listedReason(r client.Request) string {
 	if r.IsCommand() {
-		return "one command as " + string(r.Command.Account) + " (see show): " + r.Reason
+		return requestview.Granted(r) + " (see show): " + r.Reason
 	}
 	return r.Reason
 }

@@ -89,7 +89,7 @@ func StateText(c *cli.Connection, r client.Request) string {
 	case r.Grant.Phase(now) == broker.PhaseWaiting:
 		return state + ", not started yet"
 	default:
-		return state + ", now " + c.State(string(r.Grant.Phase(now)))
+		return state + ", now " + PhaseText(c, *r.Grant)
 	}
 }
 
@@ -202,7 +202,7 @@ func outcomeFields(c *cli.Connection, r client.Request, whyRevoked string) []ter
 			ended[i] += cli.Unverified
 		}
 		return []term.Field{
-			{Label: "grant", Minor: true, Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, c.State(string(r.Grant.Phase(now))))}},
+			{Label: "grant", Minor: true, Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, PhaseText(c, *r.Grant))}},
 			{Label: "window", Lines: append([]string{windowText(c, *r.Grant)}, cutShortText(c, r)...)},
 			{Label: "ended", Lines: ended},
 			{Lines: cli.NonEmpty(whyRevoked), Quoted: true},
@@ -255,7 +255,7 @@ func EndedText(c *cli.Connection, r client.Request) []string {
 	if e == nil {
 		return nil
 	}
-	how := map[broker.EndedHow]string{broker.EndedByReturn: c.State("returned"), broker.EndedByRevoke: "revoked"}[e.How]
+	how := map[broker.EndedHow]string{broker.EndedByReturn: c.StateOf("returned", r.Command.Text), broker.EndedByRevoke: "revoked"}[e.How]
 	switch {
 	case how == "":
 		return []string{fmt.Sprintf("by %s at %s", e.How, c.Instant(e.At))}

@@ -1,9 +1,12 @@
 package requestview
 
 import (
+	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile/lint"
+	"pim-ssh/broker/rules/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -33,4 +36,17 @@ func CommandField(command string) term.Field {
 		return term.Field{}
 	}
 	return term.Field{Label: "command", Weight: term.Notable, Lines: []string{command}, Quoted: true, IsShell: true}
+}
+
+// InputField shows all of a command's input on a card. In a prompt it comes first, so that the rest stays on the screen.
+func InputField(input string) term.Field {
+	return term.Field{Label: "input", Lines: term.Listing(input), Quoted: true, IsShell: true, IsListing: true}
+}
+
+// Granted names what a request is for: its role, or one command.
+func Granted(r client.Request) string { return summary.Granted(r.Role, r.Command.Account) }
+
+// PhaseText is the state of a grant, for display.
+func PhaseText(c *cli.Connection, g broker.Grant) string {
+	return c.StateOf(string(g.Phase(c.Clock())), g.Command)
 }

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policyfile/lint"
+	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -86,7 +87,7 @@ func WhatText(role policy.Role) string {
 	case role.Admin != "":
 		return string(role.Admin) + " rights"
 	case role.CommandsOnly:
-		return "one command as " + text.Join(role.Accounts, " or ")
+		return summary.Granted("", statement.Account(text.Join(role.Accounts, " or ")))
 	case lint.GivesRoot(role):
 		return "full root"
 	}

@@ -29,6 +29,7 @@ const (
 	Scheduled   Status = "scheduled"
 	Active      Status = "active"
 	Cancelled   Status = "cancelled" // the requester withdrew the request or ended the grant
+	Ended       Status = "ended"     // the requester ended a command's grant, as pim-ssh run does after the command
 	Revoked     Status = "revoked"
 	Expired     Status = "expired"
 	Unconfirmed Status = "unconfirmed" // the grant ended early, but some host has not confirmed that
@@ -39,7 +40,7 @@ const (
 func StatusOf(r client.Request, now statement.Time) Status {
 	switch state := r.State(now); {
 	case r.Grant != nil:
-		return StatusOfPhase(r.Grant.Phase(now))
+		return StatusOfPhase(r.Grant.Phase(now), r.Command.Text)
 	case state == api.Pending && r.Invalid != nil:
 		return Invalid
 	case state == api.Pending:
@@ -52,14 +53,17 @@ func StatusOf(r client.Request, now statement.Time) Status {
 	return Expired
 }
 
-// StatusOfPhase is the status of a grant.
-func StatusOfPhase(phase broker.Phase) Status {
+// StatusOfPhase is the status of a grant, which may be for a command.
+func StatusOfPhase(phase broker.Phase, command string) Status {
 	switch phase {
 	case broker.PhaseWaiting:
 		return Scheduled
 	case broker.PhaseActive:
 		return Active
 	case broker.PhaseReturned:
+		if command != "" {
+			return Ended
+		}
 		return Cancelled
 	case broker.PhaseRevoked:
 		return Revoked
@@ -87,7 +91,7 @@ func (s Status) Tone() term.Tone {
 		return term.Good
 	case Denied, Revoked:
 		return term.Danger
-	case Cancelled, Expired:
+	case Cancelled, Ended, Expired:
 		return term.Faint
 	}
 	return term.Waiting

@@ -26,6 +26,7 @@ type Summary struct {
 	Hosts          []statement.HostName // empty if the hosts are selected by Labels instead
 	Labels         map[string]string
 	CommandText    string // set if the request is for one command
+	Input          string // that command's
 	Reason, Ticket string
 	Created        statement.Time
 	Status         Status
@@ -64,7 +65,7 @@ func asDescribed(c *cli.Connection, r client.Request) (_ client.Request, hasChan
 
 func summarise(r client.Request, now statement.Time) Summary {
 	s := Summary{Sentence: NewSentence(r, now), ID: string(r.ID()), Role: r.Role, Hosts: r.Hosts, Labels: r.Labels, Reason: r.Reason,
-		Ticket: r.Ticket, Created: r.Created, Status: StatusOf(r, now), Risk: riskOf(r), CommandText: r.Command.Text,
+		Ticket: r.Ticket, Created: r.Created, Status: StatusOf(r, now), Risk: riskOf(r), CommandText: r.Command.Text, Input: r.Command.Input,
 		Answers: Answers(r, now), Unusual: slices.Concat(scopeNotes(r), Notes(r, now, Span))}
 	if r.Grant != nil {
 		s.ID = string(r.GrantID())
@@ -150,6 +151,7 @@ func (s Summary) fields(state string) []term.Field {
 	fields := []term.Field{
 		{Label: "summary", Weight: term.Decisive, Lines: []string{s.String()}, Tone: term.Bold},
 		CommandField(s.CommandText),
+		InputField(s.Input),
 		{Label: "why", Weight: term.Notable, Lines: []string{s.Reason}, Quoted: true},
 		{Label: "ticket", Weight: term.Notable, Lines: cli.NonEmpty(s.Ticket), Quoted: true},
 		{Label: stateLabel, Weight: term.Background, Join: ", ", Lines: append(cli.NonEmpty(state), cli.NonEmpty(s.Approvals)...), Tone: s.Status.Tone()},

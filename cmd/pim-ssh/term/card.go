@@ -1,12 +1,15 @@
 package term
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	pretty "github.com/jedib0t/go-pretty/v6/text"
 
 	"pim-ssh/broker/lib/lists"
+	"pim-ssh/broker/lib/text"
 )
 
 const (
@@ -37,8 +40,9 @@ type Field struct {
 	Weight Weight
 	Join   string // if set, a terminal joins the lines with this separator instead of line breaks
 
-	Verbatim bool // do not convert times to local time, because they are part of a command or name
-	IsShell  bool // with Quoted: the lines are shell commands, in which every space and backslash matters
+	Verbatim  bool // do not convert times to local time, because they are part of a command or name
+	IsShell   bool // with Quoted: the lines are shell commands, in which every space and backslash matters
+	IsListing bool // with IsShell: the lines are from Listing, and are numbered so that none can pass for the rest of another
 
 	// The following options apply to web pages.
 	InSummary  bool // the request page already shows this field in its summary
@@ -128,15 +132,40 @@ func (f Field) wrapped(columns int) []string {
 	if f.Quoted {
 		bar = "│ "
 	}
+	digits := 0
+	if f.IsListing {
+		digits = len(strconv.Itoa(len(f.Lines))) + 1
+	}
 	var lines []string
-	for _, line := range f.Lines {
+	for i, line := range f.Lines {
 		parts := wrapSudo(line, columns, `\`, Block)
 		if f.IsShell {
-			parts = shellRows(line, columns)
+			parts = shellRows(line, columns-digits)
+		}
+		number := ""
+		if f.IsListing {
+			number = strconv.Itoa(i+1) + " "
 		}
 		for _, part := range parts {
-			lines = append(lines, strings.TrimRight(bar+part, " "))
+			lines = append(lines, strings.TrimRight(fmt.Sprintf("%*s%s%s", digits, number, bar, part), " "))
+			number = ""
 		}
+	}
+	return lines
+}
+
+// strayMark matches an accent on a space or on punctuation. It is hard to see, and makes a shell read a following # as text.
+var strayMark = text.LazyRegexp(`[ -@[-\x60{-~]\pM`)
+
+// Listing splits a command's input into lines that are safe to show. It marks tabs and spaces at the end of a line, which
+// can change what a shell does.
+func Listing(input string) (lines []string) {
+	marks := strings.NewReplacer("\t", "⇥   ", "⇥", `\u21e5`, "␣", `\u2423`, "↩", `\u21a9`)
+	for line := range strings.Lines(input) {
+		line = strings.TrimSuffix(line, "\n")
+		trimmed := strings.TrimRight(line, " ")
+		shown := strayMark().ReplaceAllStringFunc(marks.Replace(trimmed), func(pair string) string { return pair[:1] + Escape(pair[1:]) })
+		lines = append(lines, escapeKeepingBackslash(shown)+strings.Repeat("␣", len(line)-len(trimmed)))
 	}
 	return lines
 }

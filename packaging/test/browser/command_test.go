@@ -18,13 +18,16 @@ func TestApprovalPagesNeverTruncateRequestedCommand(t *testing.T) {
 	long += strings.Repeat(" ", statement.MaxCommandText-len(long)-len(end)) + end
 
 	h := ordinaryHistory(t)
-	h.report("web1", statement.Report{What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "0.7.0"})
-	ask := func(text string) string {
+	h.report("web1", statement.Report{What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "0.8.0"})
+	ask := func(text, input string) string {
 		return string(requestID(h.requestWith("erin", statement.Request{Role: "root", Hosts: []statement.HostName{"web1"}, Duration: 600,
-			Reason: "INC-42: the shop is slow", Command: statement.Command{Account: "root", Text: text}})))
+			Reason: "INC-42: the shop is slow", Command: statement.Command{Account: "root", Text: text, Input: input}})))
 	}
-	id := ask(long)
-	ask(`grep  'a\.b' log`)
+	const lastLine = `rm -r '<b>' /a\.b`
+	input := "# " + strings.Repeat("a long comment, größer ", 12) + "\n" + strings.Repeat("\tserver_name  shop.example.com; \n", 470)
+	input += strings.Repeat("#", statement.MaxCommandInput-len(input)-len(lastLine)-1) + "\n" + lastLine
+	id := ask(long, input)
+	ask(`grep  'a\.b' log`, "")
 
 	web := h.startWeb()
 	desktop := browsertest.Start(t).Tab(t, 1200)
@@ -58,6 +61,10 @@ func TestApprovalPagesNeverTruncateRequestedCommand(t *testing.T) {
 		if shown := browsertest.Eval[string](tab, `document.querySelector("#command").innerText`); shown != long {
 			t.Errorf("the %s shows %q", view.name, shown)
 		}
+		lines := browsertest.Eval[[]string](tab, `[...document.querySelectorAll("#input li")].map(line => line.innerText)`)
+		if shown := strings.NewReplacer("⇥   ", "\t", "␣", " ").Replace(strings.Join(lines, "\n")); shown != input {
+			t.Errorf("the %s shows the input %q", view.name, shown)
+		}
 		if text := tab.Text(); !strings.Contains(text, "high risk") || strings.Contains(text, "full root") {
 			t.Errorf("the %s shows the wrong access or risk:\n%s", view.name, text)
 		}
@@ -67,8 +74,8 @@ func TestApprovalPagesNeverTruncateRequestedCommand(t *testing.T) {
 			"is below the reason":          `command.getBoundingClientRect().bottom > document.querySelector("#why").getBoundingClientRect().top`,
 			"has Approve floating over it": `getComputedStyle(document.querySelector(".decision")).position == "fixed"`,
 		} {
-			if browsertest.Eval[bool](tab, `(command => `+check+`)(document.querySelector("#command"))`) {
-				t.Errorf("on the %s, the command %s", view.name, flaw)
+			if browsertest.Eval[bool](tab, `[...document.querySelectorAll("#command, #input ol")].some(command => `+check+`)`) {
+				t.Errorf("on the %s, the command or its input %s", view.name, flaw)
 			}
 		}
 	}

@@ -21,6 +21,7 @@ type Grant struct {
 	// Certified is the expiry time in the grant's SSH certificates. It usually equals the Until field. But if the
 	// user's eligibility for the role on this host ends sooner, only Until is brought forward.
 	Certified  statement.Time
+	Input      string             // for the grant's command; broker.Grant leaves it out, so that the audit log has it only once
 	Refused    error              // why the grant proof does not verify under the current policy
 	Tombstone  *storage.Tombstone // how the grant ended; set once and never changed
 	Unreported bool               // the grant has ended since this agent started, and MarkReported was not called yet
@@ -57,6 +58,11 @@ func prove(chain policy.Chain, d broker.Dossier, kept storage.ProviderKeys, host
 	g.ID = d.Stem().Grant()
 	if err == nil {
 		g.signers = broker.SignersOf(d)
+	}
+	if whole.Command != "" {
+		request, _, errOpen := statement.OpenAs[statement.Request](d.Request)
+		g.Input = request.Command.Input
+		g.Refused = cmp.Or(err, errOpen)
 	}
 	return g.withoutClaimedAccount(chain.Current())
 }

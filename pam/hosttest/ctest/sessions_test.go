@@ -142,7 +142,7 @@ func TestOneCommandLoginIsRefusedIfAPAMEnvironmentFileMayExist(t *testing.T) {
 		{"a longer home", home(longest+1) + " account", "ask A; denied"},
 		{"it exists", "/pg/.pam_environment= open", "ask O; " + why + "exit 1"},
 		{"in the account phase, whose message the user sees", "/pg/.pam_environment= account", "ask A; " + why + "denied"},
-		{"the home cannot be read", "/pg= open", "ask O; " + why + "exit 1"},
+		{"the home is no directory, like /dev/null", "/pg= open", "ask O; PIM_SSH_HOME=/pg; HOME=/proc/pim-ssh-no-home; ok"},
 		{"an unknown account", "user=ghost open", "ask O; exit 1"},
 		{"a recorded shell", "answer=required /pg/.pam_environment= open", "ask O; PIM_SSH_HOME=/pg; HOME=/proc/pim-ssh-no-home; ok"},
 	})

@@ -57,7 +57,7 @@ func (s *simulation) tryCommands(r *request) {
 }
 
 func (s *simulation) tryCommand(r *request, login *session, p *process) {
-	_, text, isNew, err := s.agent.TakeCommand(p.peer(0))
+	_, given, isNew, err := s.agent.TakeCommand(p.peer(0))
 	thisLauncher := launcher{login, p.pid}
 	g, why := s.expect.grant(r)
 	switch first := r.held.launcher; {
@@ -66,8 +66,10 @@ func (s *simulation) tryCommand(r *request, login *session, p *process) {
 	case err != nil:
 	case why != model.OK:
 		s.fail("the host starts the command of %s, but the model says: %s", r.name, why)
-	case g.Command == "" || text != g.Command:
-		s.fail("the host gives the command %q under %s, which was approved for %q", text, r.name, g.Command)
+	case g.Command == "" || given.Text != g.Command:
+		s.fail("the host gives the command %q under %s, which was approved for %q", given.Text, r.name, g.Command)
+	case given.Input != g.Input:
+		s.fail("the host gives the input %q under %s, which was approved for %q", given.Input, r.name, g.Input)
 	case first != nil && (isNew || *first != thisLauncher):
 		s.fail("the host starts the command of %s a second time", r.name)
 	default:

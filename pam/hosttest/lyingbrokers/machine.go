@@ -33,7 +33,7 @@ type Agent interface {
 	// AskLate is like Ask, for a sudo that started earlier and may have read rules that have since been removed.
 	AskLate(wire.Question, *system.Peer) Reply
 	// TakeCommand answers pim-record when it asks for the approved command of its session.
-	TakeCommand(*system.Peer) (s system.Session, text string, isNew bool, err error)
+	TakeCommand(*system.Peer) (s system.Session, c statement.Command, isNew bool, err error)
 	// Stop closes the agent's files, and leaves everything else as a crash would.
 	Stop()
 }

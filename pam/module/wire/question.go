@@ -87,9 +87,10 @@ type Ask struct {
 //
 // If the command may run, Answer.Text is the command. Answer.Record is then "true" if it is to be recorded, and
 // Answer.Seconds is 1 if that is required. In a refusal, Answer.Seconds is 1 if the command was started before.
+// The command's input follows the answer; see WriteTaken.
 type Take struct{}
 
-// Exited gives the exit status of the command that the caller took, in decimal.
+// Exited gives the exit status of the command that the caller took, in decimal. Answer.Text is a notice for the user.
 type Exited struct{ Status string }
 
 func (*Account) kind() byte    { return 'A' }

@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/module/wire"
@@ -24,8 +22,9 @@ import (
 func runCommand(o options) byte {
 	err := awaitStart()
 	var taken wire.Answer
+	var input []byte
 	if err == nil {
-		taken, err = o.ask(&wire.Take{})
+		taken, input, err = o.ask(&wire.Take{})
 	}
 	if err != nil {
 		tellUser(err)
@@ -39,7 +38,7 @@ func runCommand(o options) byte {
 		return statement.ExitNotRun
 	}
 
-	l := &login{shell: "/bin/sh", command: taken.Text, isCommand: true}
+	l := &login{shell: "/bin/sh", command: taken.Text, isCommand: true, isApproved: true, input: input}
 	o.required = taken.Seconds == 1
 	status, err := l.runConfined(o, taken.Record != "")
 	if err != nil {
@@ -63,7 +62,7 @@ func runCommand(o options) byte {
 	return byte(code)
 }
 
-// awaitStart waits until the client says to start, and then replaces standard input with /dev/null.
+// awaitStart waits until the client says to start. Nothing more is read from it.
 func awaitStart() error {
 	line := make([]byte, len(statement.CommandStart))
 	err := writeAll(stdout, []byte(statement.CommandReady))
@@ -73,12 +72,7 @@ func awaitStart() error {
 	if err != nil || string(line) != statement.CommandStart {
 		return errors.New("the command was not started")
 	}
-	null, err := openNull()
-	if err != nil {
-		return err
-	}
-	defer release(null)
-	return unix.Dup3(null, stdin, 0)
+	return nil
 }
 
 // runConfined runs the command in a fixed environment.
@@ -94,31 +88,33 @@ func (l *login) runConfined(o options, isRecorded bool) (syscall.WaitStatus, err
 	if isRecorded {
 		return l.recordRun(o, recording.Begin{Command: l.command}, l.runOnPipes)
 	}
-	pid, err := l.startCommand(l.inShell(), stdin, stdout, stderr)
-	if err != nil {
-		return 0, err
-	}
-	return wait(pid)
+	adoptOrphans()
+	return l.runOnPipes()
 }
 
-// reportExit gives the agent the command's status. If that fails, the audit log says that the status is unknown.
-func (o options) reportExit(status int) { _, _ = o.ask(&wire.Exited{Status: strconv.Itoa(status)}) }
+// reportExit gives the agent the command's status, and prints what the command has left running. If that fails, the audit
+// log says that the status is unknown.
+func (o options) reportExit(status int) {
+	if answer, _, _ := o.ask(&wire.Exited{Status: strconv.Itoa(status)}); answer.Text != "" {
+		_ = writeAll(stderr, []byte(answer.Text+"\n"))
+	}
+}
 
 // ask sends a question to the agent. It retries for some seconds, because the agent may be restarting, and serves only
 // a few connections of an account at once.
-func (o options) ask(q wire.Question) (answer wire.Answer, err error) {
+func (o options) ask(q wire.Question) (answer wire.Answer, input []byte, err error) {
 	for deadline := time.Now().Add(patience / 3); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		var conn net.Conn
 		if conn, err = net.DialTimeout("unix", filepath.Join(filepath.Dir(o.socket), "ask.sock"), time.Second); err != nil {
 			continue
 		}
 		if err = cmp.Or(conn.SetDeadline(deadline), wire.WriteQuestion(conn, q)); err == nil {
-			answer, err = wire.ReadAnswer(conn)
+			answer, input, err = wire.ReadTaken(conn)
 		}
 		conn.Close()
 		if err == nil {
-			return answer, nil
+			return answer, input, nil
 		}
 	}
-	return answer, fmt.Errorf("pim-hostd did not answer; ask an operator to run pim-hostd doctor on this host: %w", err)
+	return answer, nil, fmt.Errorf("pim-hostd did not answer; ask an operator to run pim-hostd doctor on this host: %w", err)
 }

@@ -22,6 +22,8 @@ import (
 const (
 	patience = 30 * time.Second // how long a required recording waits for an unresponsive agent
 	grace    = 2 * time.Second  // between SIGHUP and SIGKILL
+	// settling is how long an approved command's background jobs have to finish, or to get the names that the user is told.
+	settling = 250 * time.Millisecond
 )
 
 func (o options) start(sudo bool, begin recording.Begin) (*protocol.Sender, error) {
@@ -38,11 +40,13 @@ func ended(why error) error {
 
 // login is one session of sshd: a shell, a command or a subsystem.
 type login struct {
-	shell     string
-	command   string
-	isCommand bool // false if the session is a login shell
-	sender    *protocol.Sender
-	hasRun    atomic.Bool // the command has started, or is about to
+	shell      string
+	command    string
+	isCommand  bool             // false if the session is a login shell
+	isApproved bool             // the command comes from a grant for one command
+	input      []byte           // all that such a command can read
+	sender     *protocol.Sender // nil if the session is not recorded
+	hasRun     atomic.Bool      // the command has started, or is about to
 
 	// mu is held while a process starts, so that no process misses a signal or starts after the session was ended.
 	mu     sync.Mutex
@@ -95,11 +99,7 @@ func (l *login) record(o options) (syscall.WaitStatus, error) {
 
 // recordRun starts a recording, and then calls run.
 func (l *login) recordRun(o options, begin recording.Begin, run func() (syscall.WaitStatus, error)) (syscall.WaitStatus, error) {
-	// Become a subreaper, so that daemons are reparented to the recorder instead of init. If a process no longer
-	// descends from its recorder, the agent assumes that it is not being recorded.
-	// If this fails, the agent may mistake recorded daemons for unrecorded ones.
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-
+	adoptOrphans()
 	var err error
 	if l.sender, err = o.start(false, begin); err != nil {
 		return 0, err
@@ -111,6 +111,11 @@ func (l *login) recordRun(o options, begin recording.Begin, run func() (syscall.
 	}
 	return status, err
 }
+
+// adoptOrphans makes this process a subreaper, so that daemons are reparented to it instead of init. If a process no
+// longer descends from its recorder, the agent assumes that it is not being recorded. So if this fails, the agent may
+// mistake recorded daemons for unrecorded ones.
+func adoptOrphans() { _ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
 
 // restoreEnvironment undoes the changes that the forced command and its shell made to the environment.
 func restoreEnvironment() {
@@ -240,13 +245,14 @@ func endOf(status syscall.WaitStatus, err error) recording.End {
 }
 
 // runOnPipes runs the command without a terminal, and returns when it has exited and its stdout and stderr are closed.
-// As under sshd, a background child that holds either stream keeps the session open.
+// As under sshd, a background child that holds either stream keeps the session open, except after an approved command.
 func (l *login) runOnPipes() (syscall.WaitStatus, error) {
 	in, errIn := newPipe()
 	out, errOut := newPipe()
 	errs, errErrs := newPipe()
 	exited, errExited := newLatch()
-	if err := cmp.Or(errIn, errOut, errErrs, errExited); err != nil {
+	finished, errFinished := newLatch()
+	if err := cmp.Or(errIn, errOut, errErrs, errExited, errFinished); err != nil {
 		return 0, fmt.Errorf("cannot create pipes: %w", err)
 	}
 
@@ -256,22 +262,60 @@ func (l *login) runOnPipes() (syscall.WaitStatus, error) {
 	}
 	release(in.read, out.write, errs.write)
 
-	go relay(stream{stdin, in.write, l.recordAs(recording.KindInput)}, exited)
+	if l.isApproved {
+		l.feed(in.write)
+	} else {
+		go relay(stream{stdin, in.write, l.recordAs(recording.KindInput)}, exited)
+	}
 	var outputs sync.WaitGroup
-	outputs.Go(func() { relay(stream{out.read, stdout, l.recordAs(recording.KindOutput)}, never) })
-	outputs.Go(func() { relay(stream{errs.read, stderr, l.recordAs(recording.KindError)}, never) })
+	for _, s := range []stream{{out.read, stdout, l.recordAs(recording.KindOutput)}, {errs.read, stderr, l.recordAs(recording.KindError)}} {
+		outputs.Go(func() {
+			if s.copy(finished) == errInterrupted {
+				_ = s.drain() // and keep the pipe, so that a background job does not die of SIGPIPE before it is named
+			} else {
+				s.close()
+			}
+		})
+	}
 
 	status, err := wait(pid)
 	exited.set()
-	go func() { _, _ = wait(none) }()
+	childless := make(chan struct{})
+	go func() {
+		_, _ = wait(none)
+		close(childless)
+	}()
+	if l.isApproved {
+		select {
+		case <-childless:
+		case <-time.After(settling):
+		}
+		finished.set()
+	}
 	outputs.Wait()
 	return status, err
 }
 
-// relay copies a stream and then closes both sides, so that the reader sees end of file and the writer gets SIGPIPE.
-// Standard error stays open for the recorder's own messages.
+// feed records an approved command's input, and writes it to the command's pipe in the background.
+func (l *login) feed(to int) {
+	if l.sender != nil && len(l.input) > 0 {
+		l.sender.Add(recording.KindInput, l.input)
+	}
+	go func() {
+		_ = writeAll(to, l.input) // the command need not read it all
+		release(to)
+	}()
+}
+
+// relay copies a stream and then closes it.
 func relay(s stream, until latch) {
 	_ = s.copy(until)
+	s.close()
+}
+
+// close closes both sides, so that the reader sees end of file and the writer gets SIGPIPE. Standard error stays open for
+// the recorder's own messages.
+func (s stream) close() {
 	release(s.from)
 	if s.to != stderr {
 		release(s.to)
@@ -279,6 +323,9 @@ func relay(s stream, until latch) {
 }
 
 func (l *login) recordAs(kind recording.Kind) func([]byte) {
+	if l.sender == nil {
+		return nil
+	}
 	return func(data []byte) { l.sender.Add(kind, data) }
 }
 

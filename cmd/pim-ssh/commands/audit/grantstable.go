@@ -120,7 +120,7 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 
 func endingCell(env *cli.Env, a *summary.Access) term.Cell {
 	cell := term.Cell{Text: text.Shorten(a.Ending(), 2*widestCell), Tone: term.Faint}
-	cell.OnTerminal = env.Term.LocalTimes(cli.PlainState(cell.Text))
+	cell.OnTerminal = env.Term.LocalTimes(cli.PlainStateOf(cell.Text, a.Command))
 	switch a.State {
 	case string(broker.PhaseRevoked):
 		cell.Tone = term.Danger

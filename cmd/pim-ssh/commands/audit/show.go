@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/auditlog"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -115,8 +116,9 @@ type eventJSON struct {
 	Happened statement.Time   `json:"happened"`
 	Person   statement.Person `json:"person,omitzero"` // the user that the event is about
 	Passkey  string           `json:"passkey,omitzero"`
-	ID       string           `json:"id"`           // the event's index, or INDEX.N for the Nth host report in a batch
-	MFA      summary.MFA      `json:"mfa,omitzero"` // of a request or an approval
+	ID       string           `json:"id"`             // the event's index, or INDEX.N for the Nth host report in a batch
+	MFA      summary.MFA      `json:"mfa,omitzero"`   // of a request or an approval
+	Input    string           `json:"input,omitzero"` // of a request for one command
 }
 
 func newHistoryJSON(env *cli.Env, h reader.History) historyJSON {
@@ -132,7 +134,7 @@ func newHistoryJSON(env *cli.Env, h reader.History) historyJSON {
 		mfa.Proven = mfa.Proven && row.Holds
 		history.Events = append(history.Events, eventJSON{row.Logged.Index, row.At, row.Kind, row.Actor, row.What + row.CommandNote(),
 			summary.Reason(row.Logged.Event), row.Holds, row.Signatures, row.SignIn, row.When(), row.Person, row.Passkey,
-			idOf(row.Logged, row.Event), mfa})
+			idOf(row.Logged, row.Event), mfa, row.Input})
 	}
 	return history
 }
@@ -162,7 +164,7 @@ func printHistory(env *cli.Env, history historyJSON) error {
 
 		card.Fields = append(card.Fields,
 			term.NewField("event "+e.ID, when, e.sentence()),
-			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer, Tone: tone})
+			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer, Tone: tone}, requestview.InputField(e.Input))
 	}
 
 	env.Term.Card(card)

@@ -380,7 +380,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 
 	switch state := r.State(now); {
 	case r.Grant != nil:
-		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), c.State(string(r.Grant.Phase(now))),
+		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), requestview.PhaseText(c, *r.Grant),
 			c.Instant(r.Grant.From), c.Time(r.Grant.Until))}
 		e.Problems = append(whyEnded(c, r), whyUnusable(ctx, c, r)...)
 		e.Next = nextForGrant(ctx, c, r, now)

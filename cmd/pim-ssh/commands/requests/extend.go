@@ -33,7 +33,7 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 
-	takeID(env, cmd, "pim-ssh status", grants.Own, nil, func(ctx context.Context, c *cli.Connection, id string) error {
+	takeID(env, cmd, "pim-ssh status", grants.Own, false, func(ctx context.Context, c *cli.Connection, id string) error {
 		body, err := requestflow.DraftExtension(ctx, c, id, hosts, flags)
 		if err == nil {
 			err = requestflow.FinishDraft(ctx, c, &body)

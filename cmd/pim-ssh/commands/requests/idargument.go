@@ -14,9 +14,9 @@ import (
 // returns the IDs to offer in shell completion, and in a menu if the user gives no ID. The hint is a command that lists
 // IDs, which usage errors suggest.
 //
-// If IsOnly is not nil and the list has one entry, there is no menu. takeID sets *IsOnly instead, and run must ask.
+// If runAsks is set and the list has one entry, there is no menu, because run shows the request and asks.
 func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Context, *cli.Connection) ([]client.Request, error),
-	isOnly *bool, run func(ctx context.Context, c *cli.Connection, id string) error) {
+	runAsks bool, run func(ctx context.Context, c *cli.Connection, id string) error) {
 	cmd.ValidArgsFunction = cli.CompleteIDs(env, list)
 	cmd.Args = cli.AtMostOneArg("ID", hint)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -40,8 +40,7 @@ func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Con
 		if len(offered) == 0 {
 			return cli.Missing(hint, "there is nothing to %s", cmd.Name())
 		}
-		if len(offered) == 1 && isOnly != nil {
-			*isOnly = true
+		if len(offered) == 1 && runAsks {
 			return run(ctx, c, string(offered[0].ID()))
 		}
 		r, err := requestflow.ChooseRequest(ctx, c, cmd.Name(), offered)

@@ -35,13 +35,27 @@ func InboxCommand(env *cli.Env) *cobra.Command {
 
 // watchInbox prints each item once, until the context ends.
 func watchInbox(ctx context.Context, c *cli.Connection) error {
+	c.Term.Info("watching for new items; to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …")
 	printed := map[string]bool{}
+	return onEachChange(ctx, c, func() error {
+		inbox, err := requestflow.ReadInbox(ctx, c)
+		if err != nil {
+			return err
+		}
+		return inbox.PrintNew(c, printed)
+	})
+}
+
+// onEachChange refreshes the policy and calls look, now and whenever the inbox may have changed. It outlasts an outage of
+// the brokers.
+func onEachChange(ctx context.Context, c *cli.Connection, look func() error) error {
 	changes := c.Changes(nil)
 	changes.Others = true
-	c.Term.Info("watching for new items; to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …")
-
 	for {
-		err := printNewItems(ctx, c, printed)
+		err := c.Update(ctx)
+		if err == nil {
+			err = look()
+		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -52,16 +66,4 @@ func watchInbox(ctx context.Context, c *cli.Connection) error {
 			return err
 		}
 	}
-}
-
-// printNewItems refreshes the policy and the inbox, and prints the items that were not printed before.
-func printNewItems(ctx context.Context, c *cli.Connection, printed map[string]bool) error {
-	if err := c.Update(ctx); err != nil {
-		return err
-	}
-	inbox, err := requestflow.ReadInbox(ctx, c)
-	if err != nil {
-		return err
-	}
-	return inbox.PrintNew(c, printed)
 }

@@ -5,24 +5,18 @@ import (
 	"context"
 	"crypto"
 	"errors"
-	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/rogpeppe/go-internal/lockedfile"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/auditor/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/lib/backoff"
-	"pim-ssh/broker/protocol/hostverify"
-	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/openssh"
@@ -37,29 +31,41 @@ const runExample = "pim-ssh run root@db1 --why INC-42 -- 'journalctl -u shop --s
 // RunCommand is pim-ssh run.
 func RunCommand(env *cli.Env) *cobra.Command {
 	var flags requestflow.RequestFlags
-	var role string
+	var role, inputFile string
+	var isNotSecret bool
 	cmd := &cobra.Command{
 		Use:   "run ACCOUNT@HOST -- COMMAND",
 		Short: "request one command, and run it once it is approved",
-		Long: "Approvers sign the exact text, and the host runs only that: once, with /bin/sh, and without a\n" +
-			"terminal, input or the role's sudo. Quote the whole command, because its words are joined as ssh\n" +
-			"joins them. The text stays in the audit log, so put no secret in it.\n\n" +
-			"The exit code is the command's. 125 means that it did not run, so a retry is safe; a command's own\n" +
-			"125 becomes 126. After 255, it may have run. If you stop waiting with --timeout or --no-wait, repeat\n" +
-			"the same target and text to resume. Ctrl-C cancels the request, or ends the command.\n\n" +
-			"Data on standard input is refused with 125, or gives 126 if it arrives after the start.",
-		Example:           "  " + runExample,
+		Long: "Approvers sign the exact text and input, and the host runs only that: once, with /bin/sh, and\n" +
+			"without a terminal or the role's sudo. Its background jobs are then stopped. COMMAND is one line of\n" +
+			"at most 1000 ASCII characters. Quote all of it, because its words are joined as ssh joins them.\n\n" +
+			"Input is at most 16 KiB of UTF-8 text. It is not secret: like the command, it stays in the audit\n" +
+			"log, and approvers, operators, stewards, auditors, brokers and the host can read it. Without\n" +
+			"--input -, data on standard input is refused with 125, or gives 126 if it arrives after the start.\n\n" +
+			"The exit code is the command's, but its own 125 becomes 126. After 125, nothing ran. After 255 or a\n" +
+			"signal, it may have. Ctrl-C cancels the request, or ends the command.\n\n" +
+			"If PIM_SSH_ERROR_FILE names a file, a failure is described there in JSON. After 125 with the kind\n" +
+			"\"waiting\" or \"unavailable\", repeat the same target, text and input to use the same approval. After\n" +
+			"255, the code is \"command-exited\", \"command-stopped\" or \"command-unknown\".",
+		Example:           "  " + runExample + "\n  pim-ssh run root@web1 --why INC-7 --input fix.sh -- sh -se",
+		Annotations:       map[string]string{cli.RefusedFlags: "json output"},
 		ValidArgsFunction: cli.CompleteFirst(env, commandTargets),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return cli.Usage(runExample, "run takes a target, then --, and then the command")
 			}
-			return runOnce(cmd.Context(), env, args[0], strings.Join(args[1:], " "), statement.RoleName(role), flags)
+			command, err := readCommand(strings.Join(args[1:], " "), inputFile, isNotSecret)
+			if err != nil {
+				return err
+			}
+			return runOnce(cmd.Context(), env, args[0], command, statement.RoleName(role), flags)
 		},
 	}
 	flags.Register(cmd)
 	cmd.Flags().Lookup("no-wait").Usage = "do not wait for a decision; repeat the command later"
 	cmd.Flags().StringVar(&role, "role", "", "the `ROLE` to request (default: the one that needs the fewest approvals)")
+	cmd.Flags().StringVar(&inputFile, "input", "", "give the command the text in `FILE`, or - for standard input; approvers sign it too")
+	cmd.Flags().BoolVar(&isNotSecret, "not-secret", false, "accept a command or input that looks like a password or a private key")
 	cmd.InitDefaultHelpFlag()
 	help := cmd.Flags().Lookup("help")
 	help.Value = runHelp{help.Value, cmd}
@@ -88,10 +94,9 @@ func RunExitCode(err error) int {
 	return statement.ExitNotRun
 }
 
-func runOnce(ctx context.Context, env *cli.Env, login, text string, role statement.RoleName, flags requestflow.RequestFlags) (err error) {
-	if err := statement.CheckCommandText(text); err != nil {
-		return cli.Usage("write one line of printable ASCII, or run a script that is on the host", "approvers must be able to read the command, and %v", err)
-	}
+func runOnce(ctx context.Context, env *cli.Env, login string, command statement.Command, role statement.RoleName,
+	flags requestflow.RequestFlags) (err error) {
+	env.WriteErrorFile(nil) // in case this process is killed
 	if flags.Reason == "" && !env.MayAsk() {
 		return cli.Usage(runExample, "a reason is required; approvers read it before they decide")
 	}
@@ -122,8 +127,8 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 		return err
 	}
 
-	run := commandRun{c: c, target: target, command: statement.Command{Account: target.Account, Text: text}, flags: flags,
-		timeout: timeout}
+	command.Account = target.Account
+	run := commandRun{c: c, target: target, command: command, flags: flags, timeout: timeout}
 	unlock, err := run.lock(ctx)
 	if err != nil {
 		return err
@@ -143,11 +148,11 @@ func runOnce(ctx context.Context, env *cli.Env, login, text string, role stateme
 		if !errors.As(err, new(*cli.CommandFailed)) {
 			c.Term.Warn("%s", err)
 		}
-		c.Term.Warn("the command may have run, or may still be running; to find out: pim-ssh show %s\n"+
-			"  to end it, or before you run it again: pim-ssh cancel %[1]s", requestflow.CurrentID(run.filed))
-		return &cli.CommandFailed{Code: statement.ExitUnknown}
-	case broker.KindOf(err) == broker.Unavailable && !run.mayHaveRun:
+		return &cli.CommandFailed{Code: statement.ExitUnknown, Why: run.howItEnded(ctx), Request: run.filed.ID()}
+	case broker.KindOf(err) == broker.Unavailable && ctx.Err() == nil:
 		requestflow.RememberTimeout(c, run.filed) // a retry can use the same approval
+	case err != nil && broker.ReasonOf(err).Code == "request-denied": // ending it too would only log two refusals
+		requestflow.ForgetTimeout(c, run.filed.ID())
 	default:
 		run.end(ctx)
 	}
@@ -165,55 +170,6 @@ type commandRun struct {
 	private crypto.Signer // the key that the request names; nil if an earlier call made the request
 	// mayHaveRun is true while it is unknown whether the command has started, in this call or in another one.
 	mayHaveRun bool
-}
-
-// lock makes identical calls on this computer take turns. Otherwise one would resume the other's request, and end its
-// command.
-func (r *commandRun) lock(ctx context.Context) (unlock func(), err error) {
-	dir, err := r.c.RuntimeDir()
-	if err != nil {
-		return nil, err
-	}
-	name := statement.HashOf([]byte(string(r.command.Account) + "@" + string(r.target.Host.Token.Name) + " " + r.command.Text))
-	locked := make(chan func(), 1)
-	go func() { locked <- lockFile(filepath.Join(dir, "run-"+name.String()[:16]+".lock")) }()
-
-	const other = "another run of the same command"
-	waiting, cancel := context.WithTimeoutCause(ctx, r.timeout, &cli.TimedOut{For: other})
-	defer cancel()
-	slow := time.After(time.Second)
-	for {
-		select {
-		case unlock = <-locked:
-			return unlock, nil
-		case <-waiting.Done():
-			return nil, context.Cause(waiting)
-		case <-slow:
-			if r.flags.NoWait {
-				return nil, &cli.TimedOut{For: other, Hint: "repeat this command later"}
-			}
-			r.c.Term.Info("waiting for %s", other)
-		}
-	}
-}
-
-// lockFile waits for a lock, whose file exists only while it is held.
-func lockFile(path string) (unlock func()) {
-	for {
-		file, err := lockedfile.Create(path)
-		if err != nil { // some file systems have no locks; the host still runs each approved command only once
-			return func() {}
-		}
-		held, _ := file.Stat()
-		named, _ := os.Stat(path)
-		if os.SameFile(held, named) { // otherwise the previous holder has removed it
-			return func() {
-				os.Remove(path)
-				file.Close()
-			}
-		}
-		file.Close()
-	}
 }
 
 // request finds the user's request for the same command, if it is open or its denial is still to be reported. Otherwise
@@ -270,7 +226,7 @@ func (r *commandRun) request(ctx context.Context, role statement.RoleName) error
 	}
 
 	if r.filed, r.private, err = requestflow.SubmitUninterrupted(ctx, c, body); err == nil && len(r.filed.Needs) > 0 {
-		c.Term.Info("requested one command as %s on %s; to approve it, an approver runs:\n  pim-ssh approve %s", r.command.Account,
+		c.Term.Info("requested %s on %s; to approve it, an approver runs:\n  pim-ssh approve %s", requestview.Granted(r.filed),
 			hosts[0], cli.ShortID(r.filed.ID()))
 		requestflow.PrintMissingApprovals(c, r.filed)
 	}
@@ -325,7 +281,10 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 	}
 
 	requestflow.ForgetTimeout(c, granted.ID())
-	code, err := openssh.RunCommand(ctx, c, r.target, granted.GrantID(), r.private, certificate)
+	code, err := openssh.RunCommand(ctx, c, r.target, *granted.Grant, r.private, certificate)
+	if errors.Is(err, openssh.ErrNoLogin) {
+		return r.whyNoLogin(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -342,24 +301,6 @@ func (r *commandRun) awaitAndRun(ctx context.Context) error {
 		return nil
 	}
 	return &cli.CommandFailed{Code: code}
-}
-
-// checkNotStarted looks for the command's start in the audit log, because a host that went back to a snapshot has
-// forgotten it.
-func (r *commandRun) checkNotStarted(ctx context.Context) error {
-	activity := reader.NewReports(r.c.Client).Of(r.filed).ReadActivity(ctx)
-	for _, report := range activity.Reports {
-		if summary.IsApprovedRun(report) {
-			r.mayHaveRun = true
-			return fmt.Errorf("%s started the command at %s, and it runs only once", report.Host, r.c.Instant(report.At))
-		}
-	}
-	for _, doubt := range activity.Verdict.Reasons {
-		if doubt.Code == hostverify.ReportsMissing || doubt.Code == reader.ReportUnverified {
-			return broker.Refusef(broker.Unavailable, "repeat this command", "cannot check whether the command has already run: %s", doubt.Text)
-		}
-	}
-	return nil
 }
 
 // end withdraws the request or returns the grant, also after Ctrl-C.

@@ -97,7 +97,7 @@ func ShowCommand(env *cli.Env) *cobra.Command {
 		Example: `  pim-ssh show r-7k2mq
   pim-ssh show g-7k2mq --json`,
 	}
-	takeID(env, cmd, "pim-ssh inbox; for grants: pim-ssh access list", requestflow.AllVisible, nil,
+	takeID(env, cmd, "pim-ssh inbox; for grants: pim-ssh access list", requestflow.AllVisible, false,
 		func(ctx context.Context, c *cli.Connection, id string) error {
 			if summary.IsBreakglass(id) {
 				return hostview.ShowBreakglass(ctx, c, id)

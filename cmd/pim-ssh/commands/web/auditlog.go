@@ -131,7 +131,12 @@ func (r auditLogRow) Status() requestview.Status {
 	if r.Kind != summary.ByGrant {
 		return ""
 	}
-	return requestview.StatusOfPhase(broker.Phase(r.State))
+	return requestview.StatusOfPhase(broker.Phase(r.State), r.Command)
+}
+
+// Granted names what the grant was for, if that was one command.
+func (r auditLogRow) Granted() string {
+	return summary.Granted(r.Role, statement.Account(text.Join(r.Accounts, ",")))
 }
 
 // ShownState returns the verification result to display for the row.

@@ -158,7 +158,7 @@ func (p *recordedGrantPage) facts(approvals []term.Field) []term.Field {
 		{Label: "ticket", Lines: cli.NonEmpty(p.Ticket), Quoted: true},
 	}, approvals, []term.Field{
 		{Label: "MFA", Lines: p.MFALines()},
-		term.NewField("state", cli.PlainState(ended.Ending())),
+		term.NewField("state", cli.PlainStateOf(ended.Ending(), p.Command)),
 		{Lines: cli.NonEmpty(p.EndedWhy), Quoted: true},
 		{Label: "reviewed", Lines: cli.NonEmpty(string(p.ReviewedBy))},
 		{Lines: cli.NonEmpty(p.Review), Quoted: true},

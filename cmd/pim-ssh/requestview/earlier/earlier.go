@@ -31,7 +31,7 @@ func Fields(e reader.Earlier, err error) []term.Field {
 	if err != nil {
 		return failure(err)
 	}
-	fields := []term.Field{term.NewField(label, heading(len(e.Grants), e.More))}
+	fields := append(denial(e), term.NewField(label, heading(len(e.Grants), e.More)))
 	for _, g := range e.Grants {
 		fields = append(fields, grantFields(g)...)
 	}
@@ -41,13 +41,24 @@ func Fields(e reader.Earlier, err error) []term.Field {
 // Short summarises the requester's earlier grants for a confirmation prompt. It returns nil if there are none.
 func Short(e reader.Earlier, err error) []term.Field {
 	if err != nil || len(e.Grants) == 0 {
-		return failure(err)
+		return append(denial(e), failure(err)...)
 	}
-	line := text.Count(len(e.Grants), "recent grant") + " of this role"
+	line := text.Count(max(e.Total, len(e.Grants)), "grant") + " of this role"
 	if i := slices.IndexFunc(e.Grants, isUnusual); i >= 0 {
 		line += fmt.Sprintf("; the last unusual one: %s, %s", stateOf(e.Grants[i]), done(e.Grants[i]))
 	}
-	return []term.Field{term.NewField(label, line+cli.Unverified)}
+	return append(denial(e), term.NewField(label, line+cli.Unverified))
+}
+
+// denial says that the same command was denied before, if it was.
+func denial(e reader.Earlier) []term.Field {
+	d := e.Denial
+	if d == nil {
+		return nil
+	}
+	line := fmt.Sprintf("%s denied this same command at %s%s", word(string(d.By)), d.At, cli.Unverified)
+	return []term.Field{{Label: "denied", Weight: term.Notable, Tone: term.Danger, Lines: []string{line}},
+		{Weight: term.Notable, Lines: cli.NonEmpty(word(d.Why)), Quoted: true}}
 }
 
 func isUnusual(g client.EarlierGrant) bool {
@@ -129,7 +140,7 @@ func word(s string) string { return strings.ReplaceAll(text.Shorten(s, longest),
 
 func where(g client.EarlierGrant) string { return word(summary.Some(g.Where, ", ")) }
 
-func stateOf(g client.EarlierGrant) string { return word(cli.PlainState(string(g.State))) }
+func stateOf(g client.EarlierGrant) string { return word(cli.PlainStateOf(string(g.State), g.Command)) }
 
 func ending(g client.EarlierGrant) string {
 	s := stateOf(g)

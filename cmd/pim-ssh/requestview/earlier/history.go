@@ -9,9 +9,9 @@ import (
 
 // History holds a requester's earlier grants, formatted for a web page. The zero value shows nothing.
 type History struct {
-	Heading       string
-	Failure       []term.Field
-	Latest, Older []Grant
+	Heading         string
+	Failure, Denial []term.Field
+	Latest, Older   []Grant
 }
 
 // Grant is one grant of a History.
@@ -38,5 +38,5 @@ func NewHistory(e reader.Earlier, err error) History {
 			Reports: reportFields(g)})
 	}
 	latest := min(len(all), maxShort)
-	return History{Heading: heading(len(all), e.More), Latest: all[:latest], Older: all[latest:]}
+	return History{Heading: heading(len(all), e.More), Denial: denial(e), Latest: all[:latest], Older: all[latest:]}
 }
