@@ -75,7 +75,7 @@ var dependencies = map[string]string{
 	"golang.org/x/sync":   "errgroup stops all parts of a daemon when one fails; semaphore queues batches by size",
 	"golang.org/x/sys":    "system calls that the standard library lacks, such as pidfd and peer credentials",
 	"golang.org/x/term":   "reads passphrases and the terminal's width",
-	"golang.org/x/text":   "a test checks the characters that input may have against Unicode's directions of writing",
+	"golang.org/x/text":   "finds composed and decomposed letters in recordings, and tests the characters that input may have",
 	"golang.org/x/time":   "token buckets for rate limits; they refill twice if time goes backwards, so callers must prevent that",
 	"pgregory.net/rapid":  "property-based tests, such as state machines checked against a simple model",
 }

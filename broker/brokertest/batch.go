@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 
 	"pim-ssh/broker/rules/event"
-	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 )
 
@@ -79,7 +78,10 @@ func (l *Log) InBatches() *Log {
 // reports must be of a kind that hosts send in batches (IsRoutine), and have the same host, grant and time.
 func leadingRoutine(events []event.Event) (reports []statement.Report) {
 	for _, e := range events[:min(len(events), statement.MaxBatch)] {
-		r := summary.Of(e).Report()
+		var r statement.Report
+		if reported, is := e.(*event.HostReported); is {
+			_ = statement.DecodeStrict(reported.Proof.Payload, &r) // what cannot be read is not routine
+		}
 		if !r.What.IsRoutine() || r.Grant == "" || e.Head().At != events[0].Head().At ||
 			(reports != nil && (r.Host != reports[0].Host || r.Grant != reports[0].Grant)) {
 			break

@@ -65,8 +65,9 @@ func (l *Log) addRequest(person statement.Person, role statement.RoleName, host 
 	command statement.Command) broker.Grant {
 	l.requests++
 	hosts := []statement.HostName{host}
-	proof := Unsigned(statement.Request{Person: person, Nonce: strconv.Itoa(l.requests), Role: role,
-		Hosts: hosts, Duration: 3600, Reason: why, Command: command})
+	proof := Unsigned(statement.Request{Created: l.Now, Person: person, Nonce: strconv.Itoa(l.requests), Role: role,
+		Policy: statement.PolicyRef{Revision: l.Policy.Revision},
+		Hosts:  hosts, Duration: 3600, Reason: why, Command: command})
 	stem := broker.StemOf(proof.Hash())
 	l.Add(&event.RequestFiled{Request: stem.Request(), Person: person, Role: role, Proof: proof,
 		Checks: broker.ProposerChecks{Source: source}})
@@ -79,7 +80,7 @@ func (l *Log) addRequest(person statement.Person, role statement.RoleName, host 
 func (l *Log) Open(g broker.Grant, approvers ...statement.Person) {
 	for _, by := range approvers {
 		l.Add(&event.DecisionFiled{Request: g.Stem.Request(), Person: by, Verdict: statement.Approve,
-			Proof: Unsigned(statement.Decision{Request: g.Request})})
+			Proof: Unsigned(statement.Decision{Created: l.Now, Request: g.Request})})
 	}
 	g.From = l.Now
 	g.Until = l.Now + 3600

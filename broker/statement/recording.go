@@ -45,3 +45,6 @@ func (r Report) checkAnchor() error {
 
 // maxChunks limits the chunks in a recording. It allows more than ten per second for a week.
 const maxChunks = 10_000_000
+
+// Outlived is part of Report.Why if a recording's last gap is that processes ran on after it had ended.
+const Outlived = "kept running, unrecorded, after the recording ended"

@@ -196,8 +196,8 @@ func (u *productionUpgrade) wantNothingMissing(t *testing.T, client string) {
 			if err := json.Unmarshal([]byte(line), &result); err != nil {
 				t.Fatalf("cannot parse the output of doctor: %v: %s", err, line)
 			}
-			// This deployment runs no drills, and keeps its policy version.
-			if result.State != "ok" && result.Check != "drill" && result.Check != "policy-version" {
+			// This deployment runs no drills, keeps its policy version, and leaves its alerts and reviews open.
+			if result.State != "ok" && !slices.Contains([]string{"drill", "policy-version", "alerts", "reviews", "inbox"}, result.Check) {
 				missing = append(missing, result.Check)
 			}
 		}

@@ -98,8 +98,15 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 		if continues, err := a.continueUnderExtension(ctx, w, g.Grant); continues || err != nil {
 			return a.terminateBeforeEnd(a.clock.Moment(), w), err
 		}
-	} else if wait := a.terminateNow(w, why); wait > 0 {
-		return wait, nil
+		if a.clock.Remaining(w.sessionsEnd) > 0 {
+			why = "its extension has ended"
+		}
+	}
+	// Sessions that end before their time have had no notice yet.
+	if g.EndedEarly() || refused != nil || a.clock.Remaining(w.sessionsEnd) > 0 {
+		if wait := a.terminateNow(w, why); wait > 0 {
+			return wait, nil
+		}
 	}
 
 	if err := a.endGrant(ctx, w); err != nil {

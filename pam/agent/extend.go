@@ -158,7 +158,7 @@ func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g l
 		g, _ = a.ledger.Lookup(g.Extends.Stem())
 		if w != nil && w.onMachine && !g.EndedEarly() {
 			a.endIfOver(ctx, s, w)
-			isDone = isDone && w.failedEnds == 0
+			isDone = isDone && w.failedEnds == 0 && w.termination.KillAt == 0
 		}
 	}
 	return isDone

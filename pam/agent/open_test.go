@@ -191,6 +191,8 @@ func TestExpiryTimersAreSetToEndOfLastValidExtension(t *testing.T) {
 
 	h.revoke(third)
 	h.step()
+	h.wantIn(shell, first) // it gets the notice and a hang-up first, like any revoked session
+	h.pass(10 * time.Second)
 	h.m.WantPresent(first.Stem(), false)
 }
 

@@ -27,6 +27,7 @@ const (
 	Unanchored     Kind = "unanchored"      // chunks that no hash in the audit log covers
 	Cut            Kind = "cut"             // the session is over, but its recording has no final chunk
 	Gap            Kind = "gap"             // the host says that it left something out
+	Outlived       Kind = "outlived"        // the only gap is what ran on after the recording, which the role allows
 	Unreadable     Kind = "unreadable"      // a valid chunk that cannot be decrypted or decoded
 )
 

@@ -5,7 +5,9 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/verdict"
+	"pim-ssh/broker/statement"
 )
 
 // Verdict returns the overall result of verifying the access, from its remarks and from the problems that Read found.
@@ -38,7 +40,7 @@ func (a *Access) checkByAnchors(rec *Recording) Remark {
 	case anchor.Last && anchor.Pieces == 0:
 		return about.withText(Unrecorded, "%s could not record session %s: %s", rec.Host, rec.Session, report.Why)
 	case anchor.Gaps > 0:
-		return about.withText(Gap, "%s reports gaps in the recording of %s, %d in all: %s", rec.Host, rec.Session, anchor.Gaps,
+		return about.withText(a.kindOfGaps(report), "%s reports gaps in the recording of %s, %d in all: %s", rec.Host, rec.Session, anchor.Gaps,
 			report.Why)
 	case anchor.Last:
 		return Remark{}
@@ -51,13 +53,23 @@ func (a *Access) checkByAnchors(rec *Recording) Remark {
 	return about.withText(Running, "the recording of %s on %s is not finished", rec.Session, rec.Host)
 }
 
+// kindOfGaps tells a detached tmux or a nohup job from a recording that has lost something. The host has said what
+// happened, and record: true allows it, so the audit log lacks nothing.
+func (a *Access) kindOfGaps(report placed) Kind {
+	isAllowed := a.Grant != nil && a.Grant.Record == policy.RecordOn
+	if isAllowed && report.Anchor.Last && report.Anchor.Gaps == 1 && strings.Contains(report.Why, statement.Outlived) {
+		return Outlived
+	}
+	return Gap
+}
+
 // Reasons returns how a remark affects the overall verdict. A problem gives one verdict.Reason, whose code is the
 // remark's kind. A harmless remark gives nil.
 func (a *Access) Reasons(r Remark) []verdict.Reason {
 	reason := verdict.Reason{State: verdict.Failed, Code: verdict.Code(r.Kind), Host: r.Host, From: r.From, Until: r.Until,
 		Grant: a.grantID(), Text: r.Text}
 	switch r.Kind {
-	case "", NoCommand, WorkLeft, Unavailable:
+	case "", NoCommand, WorkLeft, Outlived, Unavailable:
 		return nil
 	case Elsewhere:
 		// An Elsewhere remark that names no host is harmless. It only says that this grant extends an earlier grant,

@@ -73,6 +73,25 @@ func TestRecordingWithLoggedGapIsIncompleteEvenBeforeItIsRead(t *testing.T) {
 	}
 }
 
+func TestProcessesThatOutliveARecordingDoNotMakeItsGrantIncomplete(t *testing.T) {
+	for gaps, want := range map[uint64]string{1: "verified", 2: "incomplete gap"} {
+		s := newStory(t)
+		s.reports[2].Anchor.Gaps = gaps
+		s.reports[2].Why = "processes " + statement.Outlived + ": tmux: server"
+		_, _, texts := s.read()
+		if got := verdictOf(s.access); got != "incomplete gap" || !strings.Contains(fmt.Sprint(texts), "tmux") {
+			t.Errorf("%d gaps: the recording itself is %q, with %q", gaps, got, texts)
+		}
+
+		rec := s.access.Recordings[0]
+		rec.isRead = false
+		rec.reasons = nil
+		if got := verdictOf(s.access); got != want {
+			t.Errorf("%d gaps: got %q, want %q", gaps, got, want)
+		}
+	}
+}
+
 func TestApprovalByNonApproverCannotHideHostsOrSessions(t *testing.T) {
 	for _, who := range []statement.Person{"nobody", "mallory", "alice"} {
 		for name, narrow := range map[string]func(*statement.Decision){

@@ -102,5 +102,6 @@ const (
 	NewKeyTypes      = 11 // messages may have P-384, P-521 and post-quantum keys, and a command may have input
 	RoutineLooking   = 11 // single commands are not counted for many_activations if a shell would need no approval and give no root
 	ReturningNames   = 11 // a user name that returns to the policy without any of its old keys loses its TOTP secret
+	SecondStarts     = 11 // an alert says if a host started an approved command again
 	WiderRootIsGrave = 11 // a revision is never routine if it widens emergency root, or moves unapproved root to another account
 )

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -15,6 +16,19 @@ func (r *testLog) runCommands(n int) {
 		g := r.AddCommandRequest("alice", "db-admin", "db1", office, statement.Command{Account: "postgres", Text: "uptime"})
 		r.Now += 10
 		r.Open(g, "bob")
+	}
+}
+
+func TestSecondStartOfACommandRaisesAnAlert(t *testing.T) {
+	r := newTestLog(t, nil)
+	r.Events[0].(*event.PolicyAdopted).Rules = event.Rules
+	g := r.AddCommandRequest("alice", "db-admin", "db1", office, statement.Command{Account: "postgres", Text: "uptime"})
+	r.Open(g, "bob")
+	for want := range 2 {
+		r.Report("db1", statement.Report{What: statement.CommandRan, Service: "sshd", Grant: string(g.ID), Account: "postgres", Command: "uptime"})
+		if got := r.alerts(policy.RecordContradicted); len(got) != want {
+			t.Errorf("after %d starts: %+v", want+1, got)
+		}
 	}
 }
 

@@ -113,10 +113,12 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	case statement.HostDrilled:
 		d.observeDrilled(h, about, report.Items)
 		d.countDrill(e.Host, report)
-	case statement.SessionRecorded, statement.ReportsBatched:
+	case statement.SessionRecorded, statement.CommandRan, statement.ReportsBatched:
 		for _, one := range report.Each() {
 			if one.What == statement.SessionRecorded {
 				d.observeAnchor(one, about, row)
+			} else if summary.IsApprovedRun(one) {
+				d.observeStart(e.Host, row.Request)
 			}
 		}
 	case statement.HostKeysChanged:

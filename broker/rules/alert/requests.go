@@ -34,6 +34,7 @@ type Request struct {
 	Hosts     []statement.HostName `json:",omitempty"` // the grant's hosts; set when it opens
 	Labels    map[string]string    `json:",omitempty"` // the grant's labels; set when it opens
 	CommandAs statement.Account    `json:",omitzero"`  // set in a request for one command, which needs rules version 10
+	Starts    int                  `json:",omitzero"`  // how often a host has started that command
 }
 
 // onCallBot is the user name of the bot that approves the requests of users who are on call. The alert rules treat this
@@ -216,6 +217,19 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	}
 	d.occurred(rule, about, "access was granted without approval: %s has %s on %s for %s", g.Person, g.Role,
 		hosts, g.Until.Sub(g.From).Text())
+}
+
+// observeStart raises an alert when a host starts an approved command again, as it can after going back to a snapshot.
+func (d *Detector) observeStart(host statement.HostName, id broker.RequestID) {
+	r := d.Requests[id]
+	if r == nil || d.Rules < feature.SecondStarts {
+		return
+	}
+	if r.Starts++; r.Starts == 2 {
+		about := r.alert(id)
+		about.Host = host
+		d.occurred(policy.RecordContradicted, about, "%s started the command of %s a second time, although it was approved once", host, r.Person)
+	}
 }
 
 // learn adds a grant's hour and network to the user's baseline, the record of their usual behaviour.

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policyfile/lint"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/statement"
 )
@@ -91,6 +92,10 @@ type Access struct {
 
 	Events []uint64 `json:"events"` // indexes of the audit log events that this was built from
 
+	IsUnapproved bool `json:"-"` // the grant needed no approval
+	IsEmergency  bool `json:"-"` // its role was an emergency role when it was requested
+
+	starts       int            // how often the host started the grant's one command
 	requested    uint64         // the policy revision under which the request was signed
 	firstUsed    statement.Time // first session or command, by the host's clock; zero if there was none
 	lastUsed     statement.Time // last activity, by the host's clock; may be after a revocation
@@ -189,7 +194,11 @@ func (a *Access) Done() string {
 
 	if a.Command != "" {
 		parts = append(parts, "one command"+WithInput(a.Input)+" ("+a.Result()+")")
-	} else {
+	}
+	if a.starts > 1 {
+		parts = append(parts, "started "+strconv.Itoa(a.starts)+" times")
+	}
+	if a.Command == "" || a.Logins > a.starts { // a command's own login goes without saying
 		add(a.Logins, "login", "logins")
 	}
 	add(a.SudoRuns, "sudo run", "sudo runs")
@@ -287,6 +296,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	case *event.RequestFiled:
 		a.RequestedAt = row.signed.Created
 		a.MFA = MFAOf(e, row)
+		a.IsEmergency = row.policy().Roles[row.Role].Emergency
 		if s.Ungranted {
 			a.setRights(requestedRights(row))
 		}
@@ -310,6 +320,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		a.From = g.From
 		a.Until = g.Until
 		a.Extends = g.Extends
+		a.IsUnapproved = g.Alarm
 		a.recorded.expect(g)
 		a.setRights(g.Scope)
 	case *event.GrantReturned:
@@ -334,7 +345,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 
 func (a *Access) setRights(g broker.Scope) {
 	a.Accounts = g.Logins()
-	a.givesRoot = givesRoot(g)
+	a.givesRoot = lint.GivesRoot(policy.Role{Accounts: g.Accounts, Sudo: g.Sudo, Groups: g.Groups})
 	a.inGroups = ""
 	if len(g.Groups) > 0 {
 		a.inGroups = g.Account
@@ -343,12 +354,6 @@ func (a *Access) setRights(g broker.Scope) {
 	for _, rule := range g.Sudo {
 		a.SudoAs = lists.AppendNew(a.SudoAs, rule.As)
 	}
-}
-
-func givesRoot(g broker.Scope) bool {
-	isRootEquivalent := func(group policy.UnixGroup) bool { return policy.RootEquivalent(group) != "" }
-	return slices.Contains(g.Accounts, "root") || slices.ContainsFunc(g.Sudo, policy.IsFullRoot) ||
-		slices.ContainsFunc(g.Groups, isRootEquivalent)
 }
 
 func (a *Access) endEarly(how broker.Phase, row Event) {
@@ -385,6 +390,7 @@ func (a *Access) addReport(row Event, r statement.Report) {
 		a.lastUsed = max(a.lastUsed, row.Happened)
 		if IsApprovedRun(r) {
 			a.CommandStarted = row.Happened
+			a.starts++
 			return
 		}
 		a.SudoRuns++

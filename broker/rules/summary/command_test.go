@@ -55,3 +55,28 @@ func TestSummaryOfStartedCommandOmitsTheCommandsText(t *testing.T) {
 		t.Errorf("the sentence is %q, and the note %q", row.Sentence(), row.CommandNote())
 	}
 }
+
+func TestExtraLoginsAndStartsOfASingleCommandAreShown(t *testing.T) {
+	login := statement.Report{What: statement.SessionOpened}
+	start := statement.Report{What: statement.CommandRan, Command: "uptime"}
+	for want, reports := range map[string][]statement.Report{
+		"one command (no start reported)":                    nil,
+		"one command (no start reported), 2 logins":          {login, login},
+		"one command (exit status unknown)":                  {login, start},
+		"one command (exit status unknown), started 2 times": {login, start, login, start},
+	} {
+		if got := commandAccess(broker.Grant{Command: "uptime"}, reports...).Done(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestSudoRuleThatStartsAShellReachesEveryAccount(t *testing.T) {
+	for command, want := range map[policy.Command]bool{"/usr/bin/su - postgres": true, "/usr/bin/id": false} {
+		a := &Access{Kind: ByGrant}
+		a.setRights(broker.Scope{Sudo: []policy.SudoRule{{As: "root", Commands: []policy.Command{command}}}})
+		if a.ReachesEveryAccount() != want {
+			t.Errorf("%s: want %t", command, want)
+		}
+	}
+}

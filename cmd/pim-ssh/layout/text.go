@@ -18,19 +18,19 @@ import (
 // functions are the formatting functions that templates can call.
 var functions = template.FuncMap{
 	"text":       escape,
-	"brief":      func(columns int, v any) string { return term.Brief(fmt.Sprint(v), columns) },
+	"brief":      func(columns int, v any) string { return term.BriefText(fmt.Sprint(v), columns) },
 	"prose":      prose,
 	"time":       func(t statement.Time) template.HTML { return timeElement(t.Std()) },
 	"unverified": func() template.HTML { return unverifiedMark },
 	"short":      func(id any) string { return escape(cli.ShortID(fmt.Sprint(id))) },
 	"verdict":    requestview.VerdictText,
-	"shell":      func(command string) string { return strings.Join(term.Listing(command), "\n") },
+	"exact":      term.Exact,
 	"listing":    term.Listing,
 	"inputSize":  summary.InputSize,
 	"count":      text.Count,
 }
 
-func escape(v any) string { return term.Escape(fmt.Sprint(v)) }
+func escape(v any) string { return term.Text(fmt.Sprint(v)) }
 
 // unverifiedMark is a button that opens the explanation in layout.html. A tooltip would not work on a phone.
 const unverifiedMark = `<button type="button" class="mark" popovertarget="about-unverified">unverified</button>`

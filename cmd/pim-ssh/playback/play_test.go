@@ -178,6 +178,21 @@ func TestTextPlaybackRepeatsPrefixOnWrappedLines(t *testing.T) {
 	}
 }
 
+func TestRecordingSearchFindsLettersHoweverTheyWereStored(t *testing.T) {
+	for search, event := range map[string]recording.Event{
+		"отчёт.csv":             eventOf('n', 0, `open "/tmp/\320\276\321\202\321\207\321\221\321\202.csv" flags READ`),
+		"café":                  eventOf('o', 0, "cafe\u0301\n"),
+		"cafe\u0301":            eventOf('o', 0, "café\n"),
+		"⚠\ufe0f 👩\u200d💻 done": eventOf('o', 0, "⚠\ufe0f 👩\u200d💻 done\n"),
+	} {
+		env, written := newEnv(t)
+		run(t, newSearchView(env, search), recording.Begin{Columns: 80}, event)
+		if got := written(); !strings.Contains(got, "found in 1 of 1") {
+			t.Errorf("%s: %s", search, got)
+		}
+	}
+}
+
 func TestRecordingSearchFindsTextDespiteColoursEditsAndWrapping(t *testing.T) {
 	long := strings.Repeat("x", 16<<10-4)
 	for name, events := range map[string][]recording.Event{

@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
 
 	"pim-ssh/broker/auditor/accesscheck"
 	"pim-ssh/broker/lib/text"
@@ -51,7 +54,17 @@ type matcher struct {
 	tails map[stream]string
 }
 
-func newMatcher(text string) matcher { return matcher{strings.ToLower(text), map[stream]string{}} }
+func newMatcher(text string) matcher { return matcher{fold(text), map[stream]string{}} }
+
+// fold makes texts that look the same, apart from their case, equal.
+func fold(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r > unicode.MaxLatin1 && unicode.In(r, unicode.Cf, unicode.Variation_Selector) {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, norm.NFC.String(text))
+}
 
 // find returns the index of the search text in the lower-cased l.Text, or -1.
 //
@@ -62,7 +75,7 @@ func (m matcher) find(l *line) int {
 		l.Text = m.tails[l.stream] + l.Text
 		m.tails[l.stream] = ""
 	}
-	at := strings.Index(strings.ToLower(l.Text), m.wanted)
+	at := strings.Index(fold(l.Text), m.wanted)
 	if at < 0 && l.Broken {
 		m.tails[l.stream] = l.Text[max(0, len(l.Text)-2*maxSearch):]
 	}
@@ -71,7 +84,7 @@ func (m matcher) find(l *line) int {
 
 // around returns the match that find reported at the given index, with some context on each side.
 func (m matcher) around(text string, at int) string {
-	if lower := strings.ToLower(text); len(lower) != len(text) {
+	if lower := fold(text); len(lower) != len(text) {
 		// The index "at" refers to the lower-cased text. Lower-casing changed the length, so the index may be wrong for
 		// the original.
 		text = lower
@@ -80,7 +93,7 @@ func (m matcher) around(text string, at int) string {
 }
 
 func (m matcher) isInCommand(h *heading) bool {
-	return strings.Contains(strings.ToLower(h.Command+"\n"+h.asRecorded), m.wanted)
+	return strings.Contains(fold(h.Command+"\n"+h.asRecorded), m.wanted)
 }
 
 // hidesText reports whether a remark means that part of a session could not be searched.

@@ -2,10 +2,12 @@ package playback
 
 import (
 	"bytes"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/cmd/pim-ssh/playback/screen"
 )
@@ -69,7 +71,7 @@ func (t *transcript) event(e recording.Event) {
 	case recording.KindInput:
 		t.addInput(e.Data)
 	case recording.KindNote:
-		t.take(line{screen.Line{Text: strings.TrimRight(string(e.Data), "\n")}, note, t.at})
+		t.take(line{screen.Line{Text: withFileNames(strings.TrimRight(string(e.Data), "\n"))}, note, t.at})
 	case recording.KindResize:
 		if columns, _, ok := sizeOf(e); ok {
 			t.output.Columns = min(columns, screen.MaxColumns)
@@ -108,4 +110,17 @@ func (t *transcript) flush() {
 	}
 	t.output.Flush()
 	t.errors.Flush()
+}
+
+// octalBytes matches the bytes beyond ASCII, as sftp-server logs them. It matches an escaped backslash to skip it.
+var octalBytes = text.LazyRegexp(`\\\\|(?:\\[23][0-7]{2})+`)
+
+// withFileNames decodes the letters in the file names of a note.
+func withFileNames(note string) string {
+	return octalBytes().ReplaceAllStringFunc(note, func(escaped string) string {
+		if decoded, _ := strconv.Unquote(`"` + escaped + `"`); decoded != `\` && utf8.ValidString(decoded) {
+			return decoded
+		}
+		return escaped
+	})
 }

@@ -27,7 +27,8 @@ type Result struct {
 	Essential bool   `json:"essential"` // every deployment needs the feature, or this one already relies on it
 	Steps     []step `json:"steps,omitempty"`
 
-	Title string `json:"-"`
+	Title    string `json:"-"`
+	isStatus bool   // it is about how things are now, and not about the setup
 }
 
 // IsInPlace reports whether the check ran and found nothing missing.
@@ -60,10 +61,20 @@ func (r Result) runAt(where, command string) Result {
 	return r
 }
 
-// PrintResults lists the essential items that are missing. On a terminal without --verbose, it only counts the optional
-// ones.
+// PrintResults says how things are now, and then lists the essential items that are missing. On a terminal without
+// --verbose, it only counts the optional ones.
 func PrintResults(c *cli.Connection, results []Result, isWorking bool) {
 	t := c.Term
+	status := lists.Keep(results, func(r Result) bool { return r.isStatus })
+	results = lists.Drop(results, func(r Result) bool { return r.isStatus })
+	if len(status) > 0 {
+		// A backup job that was never set up is a matter of the setup.
+		isCurrent := func(r Result) bool {
+			return r.Check == "expiry" || r.Check == "fork" || (r.Check == "backups" && c.Policy().HasBackupJob())
+		}
+		printStatus(c, append(status, lists.Keep(results, isCurrent)...), isWorking)
+	}
+
 	essential := lists.Keep(results, func(r Result) bool { return r.Essential && !r.IsInPlace() })
 	optional := lists.Keep(results, func(r Result) bool { return !r.Essential && !r.IsInPlace() })
 	doc := c.Policy().AssumingWindows(c.Person())

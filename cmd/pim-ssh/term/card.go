@@ -165,7 +165,7 @@ func Listing(input string) (lines []string) {
 		line = strings.TrimSuffix(line, "\n")
 		trimmed := strings.TrimRight(line, " ")
 		shown := strayMark().ReplaceAllStringFunc(marks.Replace(trimmed), func(pair string) string { return pair[:1] + Escape(pair[1:]) })
-		lines = append(lines, escapeKeepingBackslash(shown)+strings.Repeat("␣", len(line)-len(trimmed)))
+		lines = append(lines, Exact(shown)+strings.Repeat("␣", len(line)-len(trimmed)))
 	}
 	return lines
 }
@@ -174,7 +174,7 @@ func Listing(input string) (lines []string) {
 // something to a shell, and a space before it would be invisible.
 func shellRows(command string, columns int) (rows []string) {
 	const mark = "↩"
-	for rest := escapeKeepingBackslash(command); ; {
+	for rest := Exact(command); ; {
 		cut := fit(rest, columns-width(mark))
 		if cut == len(rest) {
 			return append(rows, rest)

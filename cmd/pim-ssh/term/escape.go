@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	pretty "github.com/jedib0t/go-pretty/v6/text"
+
+	"pim-ssh/broker/lib/text"
 )
 
 // marksInARow is how many combining marks may follow one letter; more of them pile up over neighbouring lines.
@@ -82,12 +84,20 @@ func writeEscaped(b *strings.Builder, r rune) {
 	}
 }
 
+var speltOut = text.LazyRegexp(`\\(x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8})`)
+
+// Text is Exact for prose, such as a reason. It doubles only a backslash that would pass for an escaped character.
+func Text(prose string) string { return Exact(speltOut().ReplaceAllString(prose, `\$0`)) }
+
 // Brief escapes text and truncates it to the given width. Truncated text ends in "…".
 func Brief(text string, columns int) string { return pretty.Snip(Escape(text), columns, "…") }
 
-// Block escapes text and wraps it to the given width. It never truncates, so that an approver sees all of the text.
+// BriefText is like Brief, but escapes as Text does.
+func BriefText(text string, columns int) string { return pretty.Snip(Text(text), columns, "…") }
+
+// Block escapes text as Text does, and wraps it to the given width. It never truncates, so that an approver sees all of the text.
 func Block(text string, columns int) []string {
-	safe := Escape(text)
+	safe := Text(text)
 	var lines []string
 	for len(safe) > 0 {
 		cut := fit(safe, columns)

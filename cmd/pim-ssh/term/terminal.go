@@ -107,7 +107,7 @@ func (t *Terminal) Bytes(text []byte) {
 		whole, broken := strings.CutSuffix(line, "\n")
 		fields := strings.Split(whole, "\t")
 		for i, field := range fields {
-			fields[i] = escapeKeepingBackslash(field)
+			fields[i] = Exact(field)
 		}
 		io.WriteString(t.out, strings.Join(fields, "\t"))
 		if broken {
@@ -120,12 +120,13 @@ func (t *Terminal) Bytes(text []byte) {
 // Windows, so that file paths stay readable. Cards and tables show what other users wrote, so they always use Escape.
 func escapeMessage(text string) string {
 	if runtime.GOOS == "windows" {
-		return escapeKeepingBackslash(text)
+		return Exact(text)
 	}
 	return Escape(text)
 }
 
-func escapeKeepingBackslash(text string) string {
+// Exact is like Escape, but leaves backslashes single, so that a command reads as it was written.
+func Exact(text string) string {
 	parts := strings.Split(text, `\`)
 	for i, part := range parts {
 		parts[i] = Escape(part)

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/daemons"
 	"pim-ssh/pam/system"
 )
@@ -201,7 +202,7 @@ func (s *Sealer) countLeftovers(c *chain, left []leftover) {
 		what = "a terminal and its processes"
 	}
 	c.isChecked = true
-	c.countGap(fmt.Sprintf("%s kept running, unrecorded, after the recording ended: %s", what, namesOf(left)))
+	c.countGap(fmt.Sprintf("%s %s: %s", what, statement.Outlived, namesOf(left)))
 	s.gapCount.Add(1)
 	s.c.Log.Warn("a recording has a gap", "session", c.Header.Session, "grant", c.Header.Grant, "why", c.Why)
 	s.note(c)

@@ -19,9 +19,10 @@ import (
 const (
 	// widestCell is the length at which the table truncates user-written text. One long text would otherwise widen
 	// every row.
-	widestCell = 100
-	// minTableWidth is the terminal width that the table of grants needs. On a narrower terminal, each grant is printed
-	// as a list of fields instead. Hiding columns is not an option, because an auditor needs them all.
+	widestCell  = 100
+	shortReason = 30
+	// minTableWidth is the terminal width that the table of grants needs. With --verbose on a narrower terminal, each
+	// grant is printed as a list of fields instead.
 	minTableWidth = 200
 )
 
@@ -35,15 +36,17 @@ func printGrants(env *cli.Env, found []reader.Grant, all bool) {
 		return
 	}
 
+	if env.Term.ShortResults() {
+		printOneLineEach(env, found)
+		return
+	}
+
 	table := term.Table{Header: grantsHeader, Whole: true}
 	for _, a := range found {
 		cells := grantCells(env, a.Access)
 		// Show the verdict only on a terminal, so that piped output stays backward compatible.
-		if a.Verdict.State != verdict.Verified && env.Term.Columns() > 0 {
-			done := &cells[len(cells)-1]
-			word := auditlog.VerdictCell(auditlog.ShownState(a.Verdict))
-			done.Text = word.Text + ": " + done.Text
-			done.Tone = word.Tone
+		if last := len(cells) - 1; env.Term.Columns() > 0 {
+			cells[last] = withVerdict(a, cells[last])
 		}
 		table.Rows = append(table.Rows, cells)
 	}
@@ -67,6 +70,31 @@ func printGrants(env *cli.Env, found []reader.Grant, all bool) {
 		}
 		env.Term.Card(grantCard(row))
 	}
+}
+
+// printOneLineEach says who did what. It leaves out commands, because a part of one can mislead.
+func printOneLineEach(env *cli.Env, found []reader.Grant) {
+	table := term.Table{Header: []string{"ID", "USER", "FROM", "ROLE", "HOSTS", "APPROVERS", "STATE", "REASON", "DONE"},
+		Optional: []string{"REASON", "STATE", "APPROVERS"}}
+	for _, a := range found {
+		cells := grantCells(env, a.Access)
+		cell := func(header string) term.Cell { return cells[slices.Index(grantsHeader, header)] }
+		role := term.Cell{Text: cell("ROLE").Text, Tone: cell("AS").Tone}
+		state := term.Cell{Text: cli.PlainStateOf(a.State, a.Command), Tone: cell("STATE").Tone}
+		table.Rows = append(table.Rows, []term.Cell{cell("ID"), cell("PERSON"), {Text: env.Instant(cmp.Or(a.From, a.RequestedAt))}, role,
+			cell("HOSTS"), cell("APPROVERS"), state, {Text: text.Shorten(cell("REASON").Text, shortReason)}, withVerdict(a, term.Cell{Text: a.Done()})})
+	}
+	env.Term.PrintTable(table)
+	env.Term.Info("for the rest: pim-ssh audit show ID, or add --verbose")
+}
+
+// withVerdict puts a grant's verdict before its activity, unless it is verified.
+func withVerdict(a reader.Grant, done term.Cell) term.Cell {
+	if a.Verdict.State == verdict.Verified {
+		return done
+	}
+	word := auditlog.VerdictCell(auditlog.ShownState(a.Verdict))
+	return term.Cell{Text: word.Text + ": " + done.Text, Tone: word.Tone}
 }
 
 // grantCells returns a cell for each column of grantsHeader.

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,7 @@ func checkShown(t *testing.T, got string, columns int, want ...string) {
 	}
 }
 
-func TestAuditGrantsCommandShowsEveryColumnAtAnyTerminalWidth(t *testing.T) {
+func TestVerboseAuditGrantsShowsEveryColumnAtAnyTerminalWidth(t *testing.T) {
 	until := statement.TimeOf(noon)
 	grant := &summary.Access{ID: "g-k7q2", Kind: summary.ByGrant, Person: "alice", Role: "dba", Hosts: []statement.HostName{"db1"},
 		Accounts: []statement.Account{"root"}, From: until - 3600, Until: until, Approvers: []statement.Person{"bob"},
@@ -49,13 +50,24 @@ func TestAuditGrantsCommandShowsEveryColumnAtAnyTerminalWidth(t *testing.T) {
 		200: {"g-k7q2 alice dba db1 root 12:00 CET 13:00 CET bob INC-42 replica lag - none - expired"},
 		60:  {"g-k7q2", "alice", "dba", "db1", "root", "12:00 CET", "13:00 CET", "bob", "INC-42", "replica lag", "expired"},
 	} {
-		env, out := inBerlin(term.Options{Columns: columns})
+		env, out := inBerlin(term.Options{Columns: columns, Verbose: true})
 		printGrants(env, []reader.Grant{{Access: grant, Verdict: verdict.Of()}}, false)
 		checkShown(t, out.String(), columns, want...)
 	}
 	env, _ := inBerlin(term.Options{})
 	if as := grantCells(env, grant)[4]; as.Tone != term.Danger {
 		t.Errorf("access as root is not marked: %+v", as)
+	}
+}
+
+func TestAuditGrantsGivesEachGrantOneLineOnATerminal(t *testing.T) {
+	grant := &summary.Access{ID: "g-k7q2", Kind: summary.ByGrant, Person: "alice", Role: "dba", Hosts: []statement.HostName{"db1"},
+		From: statement.TimeOf(noon), Approvers: []statement.Person{"bob"}, Reason: strings.Repeat("replica lag ", 50), State: "lapsed", Logins: 2}
+	env, out := inBerlin(term.Options{Columns: 80})
+	printGrants(env, slices.Repeat([]reader.Grant{{Access: grant, Verdict: verdict.Of()}}, 3), false)
+	checkShown(t, out.String(), 80, "g-k7q2 alice 13:00 CET dba db1 bob expired 2 logins")
+	if lines := strings.Count(out.String(), "\n"); lines != 5 {
+		t.Errorf("want a header, three grants and a hint:\n%s", out)
 	}
 }
 

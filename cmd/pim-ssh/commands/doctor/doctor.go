@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -21,18 +22,18 @@ const oldestSupportedRules = 10
 func Command(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "doctor",
-		Short: "list what the deployment lacks",
-		Long: "Lists what is missing, most important first, with the commands that add it. Replace the words\n" +
-			"in capitals. It changes nothing, and exits with 0 even if something is missing. It fails if the\n" +
-			"brokers are unavailable, a clock is wrong, the policy has expired or forked, or the cluster's\n" +
-			"rules version is below 10.\n\n" +
+		Short: "say whether all is well, and what the deployment lacks",
+		Long: "Says what needs attention now. Then it lists what the setup lacks, most important first, with the\n" +
+			"commands that add it. Replace the words in capitals. It changes nothing, and exits with 0 even if\n" +
+			"something is missing. It fails if the brokers are unavailable, a clock is wrong, the policy has\n" +
+			"expired or forked, or the cluster's rules version is below 10.\n\n" +
 			"To check a host, run `pim-hostd doctor` there.",
 		Example: "  pim-ssh doctor",
 		Args:    cli.NoArgs("pim-ssh doctor"),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
 			cluster, err := c.Read(ctx, (*api.Client).Cluster)
 			broken := checkWorking(c, cluster, err)
-			results := append(readiness.FindForks(ctx, c, cluster), readiness.RunChecks(ctx, c)...)
+			results := slices.Concat(readiness.FindForks(ctx, c, cluster), readiness.RunChecks(ctx, c), readiness.CheckStatus(ctx, c, cluster, err))
 			if env.JSON() {
 				return cmp.Or(env.Term.JSONLines(results), broken)
 			}

@@ -55,7 +55,14 @@ type action struct {
 	Problem       *layout.Problem
 	Next          link
 	Back          string // a link back to the form, with the user's input filled in
+
+	submitted string // the form and its fields
+	began     time.Time
+	settled   chan struct{} // closed once there is something to show
 }
+
+// doubleClick is how soon after an action the same form counts as a double click, even if the action is done.
+const doubleClick = time.Second
 
 // maxActions is how many actions are remembered.
 const maxActions = 100
@@ -67,11 +74,12 @@ type actions struct {
 	byID map[int]action
 }
 
-// begin adds an action. If another is still running, it returns that action's ID and false instead.
+// begin adds an action. If another is still running, or this one repeats it, it returns that one's ID and false instead.
 func (all *actions) begin(a action) (id int, begun bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if last, known := all.byID[all.last]; known && !last.Done {
+	last, known := all.byID[all.last]
+	if known && (!last.Done || (last.submitted == a.submitted && a.began.Sub(last.began) < doubleClick)) {
 		return all.last, false
 	}
 	all.last++
@@ -114,19 +122,21 @@ func (s *server) post(ctx context.Context, w http.ResponseWriter, r *http.Reques
 		return
 	}
 
-	id, begun := s.actions.begin(action{Back: back})
+	submitted := f.path + "?" + fields.Encode()
+	id, begun := s.actions.begin(action{Back: back, submitted: submitted, began: time.Now(), settled: make(chan struct{})})
 	page := "action?n=" + strconv.Itoa(id)
-	if !begun {
+	current, _ := s.actions.get(strconv.Itoa(id))
+	switch {
+	case begun:
+		// Run the action in the background. It may prompt in the terminal, and that prompt cannot be cancelled when this
+		// HTTP request ends.
+		go s.act(ctx, id, f, fields, sync.OnceFunc(func() { close(current.settled) }))
+	case current.submitted != submitted:
 		redirect(w, back+"&busy="+strconv.Itoa(id))
 		return
 	}
-
-	settled := make(chan struct{})
-	// Run the action in the background. It may prompt in the terminal, and that prompt cannot be cancelled when this
-	// HTTP request ends.
-	go s.act(ctx, id, f, fields, sync.OnceFunc(func() { close(settled) }))
 	select {
-	case <-settled:
+	case <-current.settled:
 	case <-time.After(2 * time.Second):
 	}
 

@@ -104,7 +104,7 @@ func TestAuditViewsDistinguishOneCommandGrantFromShellAccess(t *testing.T) {
 	page, err := os.ReadFile(file)
 	g.must(err)
 	for text, isWanted := range map[string]bool{`id="single-commands">1<`: true, `id="sudo-runs">0<`: true, "one command (exit status 3)": true,
-		"--since 2026-01-02T03:04:05Z": true, "Received full root": false} {
+		"--since 2026-01-02T03:04:05Z": true, "Held full root": false} {
 		if strings.Contains(string(page), text) != isWanted {
 			t.Errorf("the report has %q: %t", text, !isWanted)
 		}

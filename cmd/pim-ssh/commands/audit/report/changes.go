@@ -94,7 +94,7 @@ func (p *period) nameAuthors(c *change, grants map[string]*summary.Access) {
 		case !isPossible:
 		case a == nil || a.Role == "":
 			c.Rest = append(c.Rest, "whoever held "+id)
-		case p.role(a.Role).givesRoot:
+		case a.ReachesEveryAccount():
 			c.Root = lists.AppendNew(c.Root, fmt.Sprintf("%s (%s)", a.Person, a.Role))
 		default:
 			c.Rest = lists.AppendNew(c.Rest, fmt.Sprintf("%s (%s)", a.Person, a.Role))

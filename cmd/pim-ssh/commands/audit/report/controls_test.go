@@ -74,3 +74,19 @@ func TestKeyFingerprintsAndExpiryChangesAppearOnlyInJSONReport(t *testing.T) {
 		}
 	}
 }
+
+func TestEmergencyGrantThatBeganBeforeThePeriodCounts(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		fire := doc.Roles["root"]
+		fire.Emergency = true
+		fire.PlainKey = true
+		doc.Roles["fire"] = fire
+	})
+	log := d.NewLog(statement.TimeOf(december) - 60)
+	log.Open(asRoot(log.AddRequest("alice", "fire", "db1", "", `disk  C:\temp`)))
+	log.Now += 120
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, `id="grants">1<`, `id="emergencies">1<`, "Full root without approval: alice", "Still to be reviewed: 1",
+		`class="exact">disk  C:\temp<`)
+}

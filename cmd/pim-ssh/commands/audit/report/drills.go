@@ -70,6 +70,7 @@ func (p *period) separateDrills() {
 	}
 
 	p.Unapproved = slices.DeleteFunc(p.Unapproved, isDrill)
+	slices.SortStableFunc(p.Unapproved, func(a, b *incident) int { return cmp.Compare(a.At, b.At) })
 	p.Reviews = slices.DeleteFunc(p.Reviews, isDrill)
 	p.Accesses = slices.DeleteFunc(p.Accesses, func(a *summary.Access) bool { return p.drills.Of(a.Events[0]) != nil })
 }

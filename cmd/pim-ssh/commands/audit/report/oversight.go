@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
 	"pim-ssh/broker/policy"
@@ -69,16 +68,12 @@ func describeReviewer(reviewer statement.Person, holders []statement.Person) str
 	return string(reviewer)
 }
 
-// addAccess adds a grant or session to the report. It also takes the approvers, the MFA and the reviewer from a,
-// because their events may be outside the report's period.
+// addAccess adds a row of audit grants to the report. The report's figures about grants all come from these rows.
 func (p *period) addAccess(a *summary.Access) {
 	p.Accesses = append(p.Accesses, a)
+	p.NotFullyRecorded += a.Incomplete
 	if a.Kind == summary.ByGrant {
-		u := p.useOf(a.Person, a.Role)
-		u.Approvers = lists.AppendNew(u.Approvers, a.Approvers...)
-	}
-	if _, isCounted := p.mfa[broker.GrantID(a.ID)]; isCounted {
-		p.mfa[broker.GrantID(a.ID)] = a.MFA
+		p.countGrant(a)
 	}
 	// A reinstalled host reuses session IDs. To be sure that this is the same session, also compare the index of its
 	// first event in the audit log.

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/lib/text"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/userview"
 )
 
@@ -24,22 +24,20 @@ var pageText string
 // page is what report.html shows.
 type page struct {
 	*period
-	Head                 statement.LogHead
-	Deployment           statement.Hash
-	DeploymentName       string
-	Revision             uint64
-	All                  roleCounts
-	Roles                []*roleCounts // roles that give root come first, then the most used
-	Uses                 []*use
-	Unreviewed           int // number of emergency grants and sessions without a review
-	WithMFA, UnprovenMFA int // grants whose request had MFA, and those of them for which no signature proves it
-	TouchOnlyMFA         int // those of WithMFA whose security key was touched, but asked for no PIN
-	Changes              []*change
-	Leavers              []*leaver
-	CutOff               []string
-	NotCutOff            []string // users who were meant to lose access, but may still have it
-	UsedLate             []statement.Person
-	Fleet                fleet
+	Head           statement.LogHead
+	Deployment     statement.Hash
+	DeploymentName string
+	Revision       uint64
+	All            roleCounts
+	Roles          []*roleCounts // roles that give root come first, then the most used
+	Uses           []*use
+	Unreviewed     int // number of emergency grants and sessions without a review
+	Changes        []*change
+	Leavers        []*leaver
+	CutOff         []string
+	NotCutOff      []string // users who were meant to lose access, but may still have it
+	UsedLate       []statement.Person
+	Fleet          fleet
 
 	CouldRequest, CouldBeRoot []statement.Person
 
@@ -81,17 +79,6 @@ func (p *period) render(to io.Writer, head statement.LogHead) error {
 	whole.addChanges()
 	whole.addLeavers()
 	whole.addHosts()
-	for _, mfa := range p.mfa {
-		if mfa.Method != policy.NoFactor {
-			whole.WithMFA++
-			if mfa.Method == policy.SecurityKeyTouch {
-				whole.TouchOnlyMFA++
-			}
-			if !mfa.Proven {
-				whole.UnprovenMFA++
-			}
-		}
-	}
 	for _, one := range p.Unapproved {
 		if one.ReviewedBy == "" {
 			whole.Unreviewed++
@@ -99,7 +86,7 @@ func (p *period) render(to io.Writer, head statement.LogHead) error {
 	}
 
 	t, err := template.New("").Funcs(template.FuncMap{
-		"span": statement.Seconds.Text, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
+		"span": statement.Seconds.Text, "text": term.Text, "exact": term.Exact, "share": percent[int], "wait": percent[statement.Seconds],
 		"date": date, "count": text.Count, "about": roughly, "brief": brief, "ending": ending,
 		"some": some[string], "users": some[statement.Person], "hosts": some[statement.HostName],
 		"names": func(people []statement.Person) string { return text.Join(people, ", ") },
@@ -125,11 +112,8 @@ func brief(line string) string {
 
 // ending says how an access ended, without the time, which has its own column.
 func ending(a summary.Access) string {
-	if a.State == string(broker.PhaseLapsed) {
-		return "expired"
-	}
 	a.Until = a.EndedAt
-	return text.Printable(a.Ending())
+	return term.Text(cli.PlainStateOf(a.Ending(), a.Command))
 }
 
 func some[T ~string](names []T) string { return text.Printable(summary.Some(names, ", ")) }

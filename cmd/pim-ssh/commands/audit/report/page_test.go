@@ -156,6 +156,12 @@ func TestReportEscapesHostileHTML(t *testing.T) {
 	}
 }
 
+// asRoot lets a grant log in as root.
+func asRoot(g broker.Grant) broker.Grant {
+	g.Accounts = []statement.Account{"root"}
+	return g
+}
+
 func addUsers(names ...statement.Person) func(*policy.Document) {
 	return func(doc *policy.Document) {
 		for _, name := range names {
@@ -189,11 +195,12 @@ func TestUnreadableArchiveMakesAccessReviewsIncompleteOnlyIfARoleHasThem(t *test
 func TestReportSummaryCountsSecurityKeysWithoutPINSeparately(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m, _ := pageOf(t, d, d.NewLog(statement.TimeOf(december)))
-	m.mfa["g-touch"] = summary.RequiredMFA(policy.SecurityKeyTouch)
-	m.mfa["g-pin"] = summary.RequiredMFA(policy.SecurityKey)
+	for _, method := range []policy.FactorKind{policy.SecurityKeyTouch, policy.SecurityKey} {
+		m.countGrant(&summary.Access{Kind: summary.ByGrant, Person: "alice", Role: "db-admin", MFA: summary.RequiredMFA(method)})
+	}
 	var page strings.Builder
 	if err := m.render(&page, statement.LogHead{}); err != nil {
 		t.Fatal(err)
 	}
-	wantText(t, page.String(), `<b id="mfa">2</b>`, `no PIN: <b id="touch-only">1</b>`)
+	wantText(t, page.String(), `<b id="mfa">1</b>`, `no PIN: <b id="touch-only">1</b>`)
 }

@@ -1,7 +1,8 @@
 package report
 
 import (
-	"pim-ssh/broker"
+	"cmp"
+
 	"pim-ssh/broker/auditor/drill"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/verdict"
@@ -31,6 +32,10 @@ type period struct {
 	Events int // number of events, counting each report in a batch separately
 	Ran    int
 	Single int // grants for one command
+	// WithMFA counts the grants whose request had MFA, and UnprovenMFA those of them for which no signature proves it. A
+	// security key that was touched without a PIN is only one factor.
+	WithMFA, UnprovenMFA, TouchOnly int
+	NotFullyRecorded                int // sessions
 	// Summed counts the sudo runs that hosts reported only as totals, without their commands, because a daily limit on
 	// reports was exceeded. They are included in Ran.
 	Summed      int
@@ -58,12 +63,10 @@ type period struct {
 	Verdict        verdict.Verdict
 	Shown          auditlog.PageVerdict
 
-	roles    map[statement.RoleName]*roleCounts
-	requests map[broker.RequestID]*request // each request is kept until its grant opens
+	roles map[statement.RoleName]*roleCounts
 	// incidents indexes the Unapproved list by grant or session ID, so that a review can be matched to its incident.
 	incidents  map[string]*incident
-	mfa        map[broker.GrantID]summary.MFA // for each grant that was opened in the period
-	privileges map[string]int                 // how many hosts last reported each standing privilege
+	privileges map[string]int // how many hosts last reported each standing privilege
 	commands   map[string]int
 	hosts      map[statement.HostName]*host
 	leavers    map[statement.Person]*leaver
@@ -92,9 +95,7 @@ func newPeriod(name string, since, until statement.Time) *period {
 		since:           since,
 		until:           until,
 		roles:           map[statement.RoleName]*roleCounts{},
-		requests:        map[broker.RequestID]*request{},
 		incidents:       map[string]*incident{},
-		mfa:             map[broker.GrantID]summary.MFA{},
 		privileges:      map[string]int{},
 		commands:        map[string]int{},
 		hosts:           map[statement.HostName]*host{},
@@ -139,7 +140,7 @@ func (p *period) closeDays(day int) {
 func (p *period) add(ev event.Event, row summary.Event) {
 	if row.At < p.until {
 		p.closeDays(p.dayOf(row.At))
-		p.followRequests(ev, row)
+		p.followRevisions(ev)
 		p.followCredentials(ev, row)
 		p.AccessReviews.add(ev, row)
 	}
@@ -155,7 +156,9 @@ func (p *period) add(ev event.Event, row summary.Event) {
 		p.followHosts(ev, row)
 	}
 	if p.includes(row.At) {
-		p.countDecision(ev, row)
+		if _, is := ev.(*event.RequestDenied); is {
+			p.role(cmp.Or(row.Role, "unknown")).Denied++
+		}
 		p.noteOversight(ev, row)
 	}
 	if p.includes(row.When()) {

@@ -213,7 +213,7 @@ func TestQuarterlyReportSummarizesCoverageRootAccessAndOffboarding(t *testing.T)
 		`id="emergencies">1<`, `id="sessions">1<`, "Still to be reviewed: 1.", `id="changes">2<`, `id="cut-off">1<`,
 		"yann (removed, not blocked)",
 		"<strong>web2</strong> had stopped", `id="removed">1</b> (web3)`, `id="revisions">3<`, `id="reviews">1<`,
-		"passed on 3 of 3 hosts", "closed by frank", "!could not be completed", "Received full root: alice.")
+		"passed on 3 of 3 hosts", "closed by frank", "!could not be completed", "Held full root: alice.")
 	wantText(t, page, "approvers</thead>\n<tr><td>emergency-root", fmt.Sprintf(">%d<td>key: backup", hosts-1), "policy: bob, carol, gwen")
 	if n := strings.Count(page, "<br>fast_approval"); n != maxExamples {
 		t.Errorf("%d alerts of one rule are listed", n)

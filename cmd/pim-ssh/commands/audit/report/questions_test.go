@@ -82,6 +82,9 @@ func TestReportShowsTheSameChangeOnSeveralHostsAsOneRow(t *testing.T) {
 	open := func(user statement.Person, role statement.RoleName) string {
 		g := log.AddRequest(user, role, "db1", "", "work")
 		g.Hosts = append(g.Hosts, "db2")
+		if role == "root" {
+			g = asRoot(g)
+		}
 		log.Open(g, "bob")
 		return string(g.ID)
 	}
@@ -193,7 +196,7 @@ func TestReportListsWhoGotRootWithoutApprovalAndWhen(t *testing.T) {
 		role.PlainKey = true
 		doc.Roles["root"] = role
 	})
-	log.Open(log.AddRequest("alice", "root", "db1", "", "work"))
+	log.Open(asRoot(log.AddRequest("alice", "root", "db1", "", "work")))
 
 	_, page := pageOf(t, d, log)
 	wantText(t, page, "Full root without approval: alice.", "From 2026-12-01 01:00: Gives full root")

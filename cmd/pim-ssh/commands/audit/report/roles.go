@@ -55,13 +55,6 @@ type use struct {
 	Approvers               []statement.Person
 }
 
-type request struct {
-	at        statement.Time
-	why       string
-	mfa       summary.MFA
-	approvers []statement.Person
-}
-
 func (p *period) role(name statement.RoleName) *roleCounts {
 	if p.roles[name] == nil {
 		p.roles[name] = &roleCounts{Name: name, Eligible: tenures{}, CouldApprove: tenures{}, uses: map[statement.Person]*use{}}
@@ -158,66 +151,56 @@ func describeControls(role policy.Role) string {
 	}[role.Record]
 }
 
-func (p *period) followRequests(ev event.Event, row summary.Event) {
+func (p *period) followRevisions(ev event.Event) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		p.revision = e.Revision
 	case *event.RequestFiled:
-		p.requests[e.Request] = &request{at: row.At, why: row.Why, mfa: summary.MFAOf(ev, row)}
 		p.revision = max(p.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
-	// Add the user to the request's approvers, without checking whether they approved or denied it. That is harmless,
-	// because the list is used only if the request becomes a grant.
-	case *event.DecisionFiled:
-		filed := lists.GetOrAdd(p.requests, e.Request)
-		filed.approvers = append(filed.approvers, e.Person)
 	}
 }
 
-func (p *period) countDecision(ev event.Event, row summary.Event) {
-	switch e := ev.(type) {
-	case *event.GrantOpened:
-		p.countGrant(e.Grant, row)
-	case *event.RequestDenied:
-		p.role(cmp.Or(row.Role, "unknown")).Denied++
-	}
-}
-
-func (p *period) countGrant(g broker.Grant, row summary.Event) {
-	filed := lists.GetOrAdd(p.requests, row.Request)
-	delete(p.requests, row.Request)
-
-	role := p.role(row.Role)
+// countGrant counts a grant that was open in the period, even if it began earlier.
+func (p *period) countGrant(a *summary.Access) {
+	role := p.role(a.Role)
 	role.Grants++
-	p.mfa[g.ID] = filed.mfa
-	role.Hours[g.From.Std().Hour()]++
-	u := p.useOf(row.Person, row.Role)
+	role.Hours[a.From.Std().Hour()]++
+	u := p.useOf(a.Person, a.Role)
 	u.Grants++
-	u.Approvers = lists.AppendNew(u.Approvers, filed.approvers...)
-	gives := p.policy().Roles[row.Role]
-	if row.CommandAs != "" {
+	u.Approvers = lists.AppendNew(u.Approvers, a.Approvers...)
+	if a.Command != "" {
 		p.Single++
-		gives = gives.ForCommand(row.CommandAs)
 	}
-	if lint.GivesRoot(gives) {
-		p.WereRoot = lists.AppendNew(p.WereRoot, row.Person)
-		if g.Alarm {
-			p.UnapprovedRoot = lists.AppendNew(p.UnapprovedRoot, row.Person)
+	if a.ReachesEveryAccount() {
+		p.WereRoot = lists.AppendNew(p.WereRoot, a.Person)
+		if a.IsUnapproved {
+			p.UnapprovedRoot = lists.AppendNew(p.UnapprovedRoot, a.Person)
 		}
 	}
-	if !g.Alarm {
+
+	switch {
+	case a.MFA.Method == policy.SecurityKeyTouch:
+		p.TouchOnly++
+	case a.MFA.Method != policy.NoFactor:
+		p.WithMFA++
+		if !a.MFA.Proven {
+			p.UnprovenMFA++
+		}
+	}
+
+	if !a.IsUnapproved {
 		role.Approved++
-		if filed.at != 0 {
-			role.waits = append(role.waits, row.At.Sub(filed.at))
+		if n := len(a.Approvals); n > 0 {
+			role.waits = append(role.waits, max(0, a.Approvals[n-1].At.Sub(a.RequestedAt)))
 		}
 		return
 	}
-
 	u.Unapproved++
-	p.unapprovedByDay[p.dayOf(row.At)]++
-	if p.policy().Roles[row.Role].Emergency {
+	p.unapprovedByDay[max(0, p.dayOf(a.From))]++
+	if a.IsEmergency {
 		p.Emergencies++
-		p.addUnapproved(string(g.ID), &incident{At: row.At, Who: string(row.Person),
-			Where: cli.ShortScope(row.Hosts, row.Labels), What: "emergency grant of " + string(row.Role) + ": " + filed.why})
+		p.addUnapproved(a.ID, &incident{At: a.From, Who: string(a.Person), Where: cli.ShortScope(a.Hosts, a.Labels),
+			What: "emergency grant of " + string(a.Role) + ": " + a.Reason})
 	}
 }
 
@@ -272,9 +255,7 @@ func (r *roleCounts) UnapprovedUsers() []statement.Person {
 // Approvers returns who approved a grant of the role.
 func (r *roleCounts) Approvers() (all []statement.Person) {
 	for _, u := range r.uses {
-		if u.Grants > 0 { // otherwise they approved it before the period
-			all = append(all, u.Approvers...)
-		}
+		all = append(all, u.Approvers...)
 	}
 	return lists.SortedSet(all)
 }

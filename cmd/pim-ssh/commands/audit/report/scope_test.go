@@ -107,5 +107,5 @@ func TestAPeriodWithoutEventsStillShowsItsOpenGrants(t *testing.T) {
 	q := eventfulQuarter{Quarter: logtest.NewQuarter(t, 1, 1, nil)} // its only grant lasts for the quarter's first hour
 	q.Write()
 	_, page := q.reportFor(flags{since: (q.Start + 1800).String(), until: (q.Start + 1860).String()})
-	wantText(t, page, `id="grants">0<`, "<br>Approved by p", "!</b>, by p")
+	wantText(t, page, `id="grants">1<`, "<br>Approved by p", "</b>, by p")
 }
