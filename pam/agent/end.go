@@ -101,6 +101,7 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 		if a.clock.Remaining(w.sessionsEnd) > 0 {
 			why = "its extension has ended"
 		}
+		w.hasLostExtension.Store(len(a.loop.extensions[g.ID]) > 0)
 	}
 	// Sessions that end before their time have had no notice yet.
 	if g.EndedEarly() || refused != nil || a.clock.Remaining(w.sessionsEnd) > 0 {

@@ -164,6 +164,12 @@ func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g l
 	return isDone
 }
 
+// HasLostExtension reports whether an expired grant's sessions are being killed, because its extensions have ended too.
+func (a *Agent) HasLostExtension(stem broker.Stem) bool {
+	w := a.windows.find(stem)
+	return w != nil && w.hasLostExtension.Load()
+}
+
 // moveSessions handles the sessions that belong to both this grant and others. It moves each into the systemd unit of
 // whichever of its grants now ends first. That unit's timers then end the session on time, even if the agent is down.
 func (a *Agent) moveSessions(stem broker.Stem) error {

@@ -35,6 +35,8 @@ type window struct {
 
 	dueAt atomic.Int64 // the boottime at which the grant began waiting to be set up, or 0; only the agent's loop writes it
 
+	hasLostExtension atomic.Bool // see Agent.HasLostExtension
+
 	// Only the agent's loop uses the remaining fields.
 	onMachine   bool              // the grant may have units in systemd or files in /run
 	end         clock.Deadline    // no session starts after this

@@ -36,12 +36,12 @@ func (s *Sealer) recorderLeft(c *chain, grants []broker.Stem) {
 	s.abort(c, errRecorderGone.Error(), true)
 }
 
-// endedEarly reports whether a grant was ended before it expired, for example by a revocation. In that case, a recorder
+// endedEarly reports whether a grant or its extension was ended early, for example by a revocation. In that case, a recorder
 // may be killed before it can send its End event. That does not happen on normal expiry, because the session then gets
 // a hang-up signal first, or continues under an extension.
 func (s *Sealer) endedEarly(stem broker.Stem) bool {
 	g, _ := s.c.Host.Lookup(stem)
-	return g.EndedEarly()
+	return g.EndedEarly() || s.agent.HasLostExtension(stem)
 }
 
 // checkRecorder handles a recording whose recorder has not reconnected since the agent restarted. It ends the recording

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/protocol/recording"
 	"pim-ssh/broker/protocol/watch"
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/recording/protocol"
 )
@@ -77,4 +80,18 @@ func TestLoginWhoseRecorderCannotStartIsReportedUnrecordedOnce(t *testing.T) {
 	if why := h.want("", 1).anchor().Why; why != protocol.ErrUnrecorded.Error() || r.sudo.IsDead() {
 		t.Errorf("%s; the session was ended: %v", why, r.sudo.IsDead())
 	}
+}
+
+func TestRevokedExtensionEndsRecordingWithoutGap(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordOn)
+	h.print(r.record("sh"), "working")
+	first, _ := h.ledger.Lookup(h.grants[0].Stem())
+	extension := h.open(h.Deployment.Extension(h.grants[0], 600, brokertest.Key(t), nil, "bob"))
+	h.Clock.Pass(first.Until.Std().Sub(h.Clock.Wall()) + time.Second)
+	h.waitFor("the first grant expires", func() bool { return strings.Contains(h.Log.String(), "continue under the extension") })
+
+	ended := watch.EndedFrame{Request: extension.Request.Hash(), How: broker.EndedByRevoke, At: statement.TimeOf(h.Clock.Wall())}
+	h.grants = nil
+	h.send(watch.Frame{Index: hosttest.Index(8), Ended: &ended}, r.sudo.IsDead)
+	h.want("working[end its grant ended]", 0)
 }

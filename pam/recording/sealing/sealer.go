@@ -33,6 +33,7 @@ type Agent interface {
 	Sessions() []system.Session
 	UnitsWithSessions() map[broker.Stem]system.Cgroup
 	EndSession(n uint64, why string)
+	HasLostExtension(broker.Stem) bool
 }
 
 // Reports queues anchors, which are reports of a recording's newest hash, for the audit log.
