@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"pim-ssh/pam/agent/daemons"
 )
 
 func TestExecWatcherReportsOnlyExecutionsOfWatchedProgram(t *testing.T) {
@@ -60,5 +62,29 @@ func TestReadingPendingExecEventsFinishesEvenIfProgramsKeepStarting(t *testing.T
 	w.Drain()
 	if handled != 2 {
 		t.Errorf("handled %d events, want the 2 that were waiting", handled)
+	}
+}
+
+func TestSnapItselfIsNotTakenForAContainerClient(t *testing.T) {
+	root := t.TempDir()
+	var paths, got []string
+	for _, path := range daemons.ContainerClients() {
+		paths = append(paths, root+path)
+	}
+	const install = `cd "$0"; install -D /bin/true usr/bin/snap; install -D /bin/true snap/lxd/1/bin/lxc
+		mkdir snap/bin; ln -s "$0/usr/bin/snap" snap/bin/lxc; ln -s 1 snap/lxd/current`
+	if out, err := exec.Command("sh", "-ec", install, root).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+
+	w := New(paths, func(program string, _ int) { got = append(got, program) })
+	w.Refresh()
+	for _, program := range []string{"/usr/bin/snap", "/snap/lxd/current/bin/lxc"} {
+		if err := exec.Command(root + program).Run(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if w.Drain(); !slices.Equal(got, []string{"lxc"}) {
+		t.Errorf("got %q, want only lxc", got)
 	}
 }
