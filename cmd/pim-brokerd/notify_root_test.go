@@ -52,7 +52,7 @@ func TestEachUserIsNotifiedOfEventsThatConcernThem(t *testing.T) {
 	}
 	awaitMail("To: alice", "Subject: pim-ssh: root on web1 for alice is granted")
 	awaitMail("To: bob", "already handled")
-	awaitMail("To: frank", "critical: fast_approval, alice")
+	awaitMail("To: frank", "critical: Very quick approval: alice")
 	awaitMail("To: alice", "is revoked", "role root ends a grant when the alert fast_approval is raised")
 
 	frank := r.joinedUser("frank")

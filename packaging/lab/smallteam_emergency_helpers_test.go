@@ -24,7 +24,7 @@ func (m *month) handleEmergency(t *testing.T, play, review guideCommand) {
 	shell.Type(t, emergencyCommand+"; exit")
 	shell.Wait(t, time.Minute).Want(t, 0)
 	m.endGrant(t, "frank", m.emergency)
-	m.awaitChat(t, "emergency")
+	m.awaitChat(t, "critical: Emergency access: frank.*trying the role")
 
 	isOpen := func() bool {
 		return strings.Contains(m.pim(t, "dave", "alerts", "--json").Want(t, 0).Out, `"rule":"emergency"`)

@@ -3,8 +3,15 @@
 package lab
 
 import (
+	"fmt"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"pim-ssh/broker/lib/lists"
+	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/test/wait"
 )
 
 // month simulates a month of the team's work. The clock is not changed, so grants are cancelled instead of expiring.
@@ -29,11 +36,15 @@ func (m *month) live(t *testing.T, _ func()) {
 	runStep(t, "five edits of roles", m.editRoles)
 	runStep(t, "a deploy by key", m.deploy)
 	runStep(t, "Ansible", m.runAnsible)
+	runStep(t, "a detached tmux", m.detachTmux)
+	runStep(t, "a cancelled extension", m.cancelExtension)
+	runStep(t, "ten single commands", m.runCommands)
 	runStep(t, "a rebuilt VM", m.rebuildVM)
 	runStep(t, "a leaver", func(t *testing.T) { m.removeLeaver(t, commands[1]) })
 	runStep(t, "an emergency", func(t *testing.T) { m.handleEmergency(t, commands[2], commands[3]) })
 	m.sh(t, "db1", "systemctl start pim-ssh-backup")
 	m.countAlerts(t, messagesBefore)
+	m.wantVerified(t)
 }
 
 // addUser has admin run `pim-ssh user add` with a user's key and the extra flags, and then has the user log in.
@@ -107,7 +118,7 @@ func (m *month) addLaptop(t *testing.T) {
 	onLaptop := m.newComputer(t, "laptop")
 	m.enter(t, "dave$", "pim-ssh user add erin --keys laptop.keys", "pim-ssh login 9f3b27…@203.0.113.5:7443")
 	m.widens(t)
-	onLaptop(m.loginCommand() + "; pim-ssh request ops@web2 --why 'my other laptop'; ssh -o BatchMode=yes ops@web2 true")
+	onLaptop(m.loginCommand() + "; pim-ssh request ops@web2 --why 'my other laptop'; ssh -o BatchMode=yes ops@web2 true; pim-ssh cancel --yes --wait 1m")
 }
 
 func (m *month) editRoles(t *testing.T) {
@@ -146,6 +157,62 @@ func (m *month) deploy(t *testing.T) {
 
 func (m *month) removeLeaver(t *testing.T, remove guideCommand) {
 	m.useRole(t, "bob", "staging", "web1")
+	m.grant(t, "erin", "root@db1", "1h", "bob")
+	m.awaitLogin(t, "erin", "root@db1")
 	m.typeCommand(t, remove)
 	m.typeCommand(t, guideCommand{prompt: "bob$", line: "ssh -o BatchMode=yes root@web1 true", fails: true})
+	wait.Within(t, "the end of the grant that bob approved", time.Minute, func() bool { return m.ssh(t, "erin", "root@db1", "true").Code != 0 })
+}
+
+// detachTmux leaves a gap in a recording, whose alert dave acknowledges.
+func (m *month) detachTmux(t *testing.T) {
+	grant := m.useRole(t, "erin", "staging", "web1")
+	m.ssh(t, "erin", "root@web1", "tmux new -d sleep 600").Want(t, 0)
+	var gap []string
+	wait.Within(t, "the alert about the gap", time.Minute, func() bool {
+		gap = regexp.MustCompile(`"id":"([^"]+)"[^\n]*"rule":"recording_gap"`).FindStringSubmatch(m.pim(t, "dave", "alerts", "--json").Out)
+		return gap != nil
+	})
+	m.endGrant(t, "erin", grant)
+	m.pim(t, "dave", "alerts", "ack", gap[1], "--why", "erin's tmux", "--yes").Want(t, 0)
+}
+
+// cancelExtension ends a recorded session after it has passed to its grant's extension.
+func (m *month) cancelExtension(t *testing.T) {
+	request := func(args ...string) string {
+		return grantOf(regexp.MustCompile(`[a-z2-7]{26}`).FindString(m.pim(t, "frank", append(args, "--why", "a long job", "--quiet")...).Want(t, 0).Out))
+	}
+	first := request("request", "staging@web1", "--for", "30s")
+	extension := request("extend", first, "--for", "10m")
+	m.awaitLogin(t, "frank", "root@web1")
+	shell := m.Begin(t, "frank", "ssh", "root@web1")
+	shell.Expect(t, ":~#", time.Minute)
+	wait.Within(t, "the first grant to expire", 2*time.Minute, func() bool {
+		return strings.Contains(m.Journal(t, "web1", "pim-hostd"), "its sessions continue under the extension")
+	})
+	m.endGrant(t, "frank", extension)
+	shell.Wait(t, time.Minute)
+}
+
+func (m *month) runCommands(t *testing.T) {
+	for n := range 10 {
+		user := []string{"bob", "carol", "dave", "erin", "frank"}[n%5]
+		m.pim(t, user, "run", "ops@web1", "--role", "ops", "--why", "disk check", "--", fmt.Sprint("df -h / | head -", n+1)).Want(t, 0)
+	}
+}
+
+// wantVerified checks that the month's ordinary work has left nothing incomplete, and that the report shows tmux's gap.
+func (m *month) wantVerified(t *testing.T) {
+	for _, open := range lists.SortedSet(regexp.MustCompile(`g-[a-z2-7]{26}`).FindAllString(m.pim(t, "dave", "access", "list", "--json").Out, -1)) {
+		m.pim(t, "dave", "revoke", open, "--why", "it would have expired", "--wait", "1m").Want(t, 0)
+	}
+	var got labtest.Result
+	if !wait.Poll(2*time.Minute, func() bool {
+		got = m.As(t, "dave", "sh", "-ec", `pim-ssh audit grants --since 1d --require-complete
+			pim-ssh audit report --since 1d --require-complete --out month.html; cat month.html`)
+		return got.Code == 0
+	}) {
+		t.Fatalf("the month is not verified:\n%s", got.Err)
+	}
+	wantWords(t, got.Out, `id="not-recorded">1<`, `id="single-commands">10<`, `id="emergencies">1<`)
 }

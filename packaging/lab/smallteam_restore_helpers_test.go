@@ -103,6 +103,7 @@ func (s team) becomeRoot(t *testing.T, hosts ...string) {
 
 // setUpAgain repeats the setup steps that the guide's last paragraph lists for a restored VM.
 func (s team) setUpAgain(t *testing.T) {
+	s.enter(t, "dave$", "pim-ssh doctor", "the backup job has not completed a run since the restore", "pim-ssh user add pim-ssh-backup --lost")
 	s.instead = strings.NewReplacer("web1 --label env=staging", "db1 --address "+publicAddress, "web1", "db1",
 		"add pim-ssh-backup", "add pim-ssh-backup --lost")
 	s.startChat(t)

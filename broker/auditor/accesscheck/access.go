@@ -82,6 +82,8 @@ type Access struct {
 	Remarks    []Remark     // remarks that are not specific to one recording
 
 	VerifiedUpTo map[statement.HostName]statement.Time // the time up to which each host's reports are verified; see Input
+	// IsPlayed makes every gap count, because the question is then what was done, and not whether the log is whole.
+	IsPlayed bool
 
 	chain      policy.Chain
 	adopted    Adoptions

@@ -330,7 +330,7 @@ func (r *reader) checkEnd() {
 		about.From = r.rec.Began
 		r.remark(about.withText(Unrecorded, "%s could not record session %s: %s", r.rec.Host, r.rec.Session, report.Why))
 	case anchor.Gaps > r.gaps:
-		r.remark(about.withText(Gap, "%s reports gaps in this recording, %d in all: %s", r.rec.Host, anchor.Gaps, report.Why))
+		r.remark(about.withText(r.access.kindOfGaps(report), "%s reports gaps in this recording, %d in all: %s", r.rec.Host, anchor.Gaps, report.Why))
 	}
 
 	if anchor.Pieces > r.LastChunk {

@@ -56,7 +56,7 @@ func (a *Access) checkByAnchors(rec *Recording) Remark {
 // kindOfGaps tells a detached tmux or a nohup job from a recording that has lost something. The host has said what
 // happened, and record: true allows it, so the audit log lacks nothing.
 func (a *Access) kindOfGaps(report placed) Kind {
-	isAllowed := a.Grant != nil && a.Grant.Record == policy.RecordOn
+	isAllowed := !a.IsPlayed && a.Grant != nil && a.Grant.Record == policy.RecordOn
 	if isAllowed && report.Anchor.Last && report.Anchor.Gaps == 1 && strings.Contains(report.Why, statement.Outlived) {
 		return Outlived
 	}

@@ -79,15 +79,16 @@ func TestProcessesThatOutliveARecordingDoNotMakeItsGrantIncomplete(t *testing.T)
 		s.reports[2].Anchor.Gaps = gaps
 		s.reports[2].Why = "processes " + statement.Outlived + ": tmux: server"
 		_, _, texts := s.read()
-		if got := verdictOf(s.access); got != "incomplete gap" || !strings.Contains(fmt.Sprint(texts), "tmux") {
-			t.Errorf("%d gaps: the recording itself is %q, with %q", gaps, got, texts)
+		if got := verdictOf(s.access); got != want || !strings.Contains(fmt.Sprint(texts), "tmux") {
+			t.Errorf("%d gaps: got %q, want %q, and the gap in %q", gaps, got, want, texts)
 		}
 
 		rec := s.access.Recordings[0]
 		rec.isRead = false
 		rec.reasons = nil
-		if got := verdictOf(s.access); got != want {
-			t.Errorf("%d gaps: got %q, want %q", gaps, got, want)
+		s.access.IsPlayed = true
+		if got := verdictOf(s.access); got != "incomplete gap" {
+			t.Errorf("%d gaps: playing it gives %q", gaps, got)
 		}
 	}
 }

@@ -21,6 +21,7 @@ func (s *Selection) newGrantList() *grantList {
 	sum := summary.NewAccesses(s.Question)
 	sum.NoCommands = s.NoCommands
 	sum.Ungranted = s.Ungranted
+	sum.CountsHost = s.CountsHost
 	return &grantList{follower: summary.NewFollower(s.chain), sum: sum, missing: newGrantFinder(s.Question)}
 }
 
@@ -61,6 +62,7 @@ func (s *Selection) prepareAnswer() *grantList {
 	}
 	period := s.withQuery(summary.Question{Since: max(s.Since, s.AnswerSince), Until: s.Until})
 	period.Ungranted = s.Ungranted
+	period.CountsHost = s.CountsHost
 	l := period.newGrantList()
 
 	var err error

@@ -21,7 +21,7 @@ func groupsOf(accesses []*summary.Access, limit int) (groups [][]*summary.Access
 		}
 		grants = append(grants, a)
 		// Estimate the number of reports. One event can be a batch of many sudo runs, with three reports for each run.
-		reports += len(a.Events) + 3*(a.SudoRuns-a.SummedRuns)
+		reports += len(a.Events) + 3*(a.SudoRuns+a.Outside-a.SummedRuns)
 		if reports >= limit {
 			groups = append(groups, grants)
 			grants = nil

@@ -190,7 +190,7 @@ func (s *Recordings) Accesses() ([]*summary.Access, error) {
 func mayBeRecorded(chain policy.Chain, a *summary.Access) bool {
 	for doc := range chain.Versions(1, policy.TopicRole(a.Role), policy.TopicRecordings) {
 		if doc.Roles[a.Role].Record != policy.RecordNone ||
-			(doc.Recordings != nil && (a.Kind == summary.ByBreakglass || (a.Kind == summary.ByGrant && a.SudoRuns+a.Recordings > 0))) {
+			(doc.Recordings != nil && (a.Kind == summary.ByBreakglass || (a.Kind == summary.ByGrant && a.SudoRuns+a.Outside+a.Recordings > 0))) {
 			return true
 		}
 	}

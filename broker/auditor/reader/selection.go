@@ -39,6 +39,8 @@ type Selection struct {
 	NoCommands   bool // makes the Grants method count sudo runs without listing them, to save memory
 	Ungranted    bool // makes the Grants method also list the requests that never became grants
 	groupReports int  // tests set it to override the constant groupReports
+	// CountsHost makes the Grants method count only the activity on some hosts. It may be nil.
+	CountsHost func(statement.HostName) bool
 
 	logs       *Logs
 	log        Log
@@ -131,6 +133,7 @@ func (s *Selection) withQuery(q summary.Question) *Selection {
 	other := *s
 	other.Question = q
 	other.Ungranted = false
+	other.CountsHost = nil
 	return &other
 }
 

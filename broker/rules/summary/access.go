@@ -77,6 +77,9 @@ type Access struct {
 	// WorkLeft lists the hosts that said at the end that work may continue there, for example in a container.
 	WorkLeft []statement.HostName `json:"work_left,omitempty"`
 
+	// Outside counts the logins and sudo runs from before or after the query's period, which the other counts leave out.
+	Outside int `json:"uses_outside_period,omitzero"`
+
 	// SummedReports and SummedRuns count the activity that hosts reported only as totals, after using up their daily
 	// budget. Logins and SudoRuns include that activity, but Commands does not.
 	SummedReports int `json:"summed_reports,omitzero"`
@@ -108,10 +111,13 @@ type Access struct {
 	closedAs      broker.RequestState // set if the request was denied or withdrawn, or has expired
 	closedBy      *Event
 
+	isLostInRestore bool // a restore revoked the grant, because its backup did not show how the grant ended
+
 	// When the first and the last report of a use were logged, by the brokers' clock, and on which hosts one was logged
 	// long after its date.
 	firstLogged, lastLogged statement.Time
 	lateHosts               []statement.HostName
+	lateUses                []lateUse
 
 	givesRoot bool                // the holder could become root, and so any other account
 	inGroups  statement.Account   // the holder's own account, if the grant adds it to Unix groups
@@ -202,6 +208,7 @@ func (a *Access) Done() string {
 		add(a.Logins, "login", "logins")
 	}
 	add(a.SudoRuns, "sudo run", "sudo runs")
+	add(a.Outside, "use outside the period", "uses outside the period")
 	// A host over its daily report limit sends only totals, and the final ones arrive minutes later. Say "possibly
 	// more", because the counts may still grow.
 	if a.SummedReports > 0 {
@@ -240,7 +247,9 @@ func (a *Access) Ending() string {
 	if a.EndedBy != "" && (a.EndedBy != a.Person || a.State != string(broker.PhaseReturned)) {
 		text += " by " + string(a.EndedBy)
 	}
-	if a.EndedAt != 0 && a.EndedAt != a.Until && a.Kind != ByGap {
+	if a.isLostInRestore { // the restore's time is only when it was signed
+		text += " between the backup and the end of the restore"
+	} else if a.EndedAt != 0 && a.EndedAt != a.Until && a.Kind != ByGap {
 		text += " at " + a.EndedAt.String()
 	}
 	if a.EndedAt != 0 && a.EndedAt < a.From {
@@ -256,13 +265,15 @@ func (a *Access) Ending() string {
 type Accesses struct {
 	NoCommands bool // leave Access.Commands empty
 	Ungranted  bool // also list the requests that never became grants
+	// CountsHost chooses the hosts whose reports are counted. If it is nil, all are.
+	CountsHost func(statement.HostName) bool
 
 	q    Question
 	all  []*Access
 	byID map[string]*Access // keyed by request ID or break-glass session ID
 }
 
-// NewAccesses returns an empty Accesses. If q names a host, only that host's reports are counted.
+// NewAccesses returns an empty Accesses. It counts only the logins, sudo runs and refusals in q's period, and on q's host.
 func NewAccesses(q Question) *Accesses { return &Accesses{q: q, byID: map[string]*Access{}} }
 
 // Add adds the next event, together with its row from Follower.Row.
@@ -327,6 +338,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		a.endEarly(broker.PhaseReturned, row)
 	case *event.GrantRevoked:
 		a.endEarly(broker.PhaseRevoked, row)
+		a.isLostInRestore = e.Why.Code == "restored"
 	case *event.GrantLapsed:
 		a.State = string(broker.PhaseLapsed)
 		a.EndedAt = a.Until
@@ -334,8 +346,11 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		a.ReviewedBy = statement.Person(row.Actor)
 		a.Review = row.Why
 	case *event.HostReported:
+		if s.CountsHost != nil && !s.CountsHost(e.Host) {
+			break
+		}
 		for _, r := range row.report.Each() {
-			a.addReport(row, r)
+			a.addReport(s.q, row, r)
 		}
 		if s.NoCommands {
 			a.Commands = nil
@@ -363,104 +378,6 @@ func (a *Access) endEarly(how broker.Phase, row Event) {
 	a.EndedWhy = row.Why
 }
 
-func (a *Access) addReport(row Event, r statement.Report) {
-	row.Happened = cmp.Or(r.At, row.At)
-	a.recorded.add(row.Hosts[0], r)
-	if IsUse(r) {
-		a.noteLogged(row)
-	}
-	if r.What == statement.SessionOpened || r.What == statement.CommandRan {
-		a.firstUsed = min(cmp.Or(a.firstUsed, row.Happened), row.Happened)
-		a.lastStart = max(a.lastStart, row.Happened)
-		a.usedAs = lists.AppendNew(a.usedAs, r.Account)
-	}
-
-	switch r.What {
-	case statement.SessionOpened:
-		a.lastUsed = max(a.lastUsed, row.Happened)
-		if !strings.HasPrefix(r.Service, "sudo") {
-			a.Logins++
-		}
-	case statement.SessionClosed:
-		a.lastUsed = max(a.lastUsed, row.Happened)
-		a.ExitStatus = cmp.Or(a.ExitStatus, ExitOf(r))
-	case statement.SessionRefused:
-		a.addRefusal(row.Hosts[0], r)
-	case statement.CommandRan:
-		a.lastUsed = max(a.lastUsed, row.Happened)
-		if IsApprovedRun(r) {
-			a.CommandStarted = row.Happened
-			a.starts++
-			return
-		}
-		a.SudoRuns++
-		a.Commands = append(a.Commands, Command{row.Happened, row.Hosts[0], r.Account, r.Command})
-	case statement.ReportsSummed:
-		sum := cmp.Or(r.Sum, &statement.Sum{})
-		a.lastUsed = max(a.lastUsed, row.Happened)
-		a.Logins += sum.Logins
-		a.SummedReports += sum.Reports
-		if a.Command == "" { // otherwise the only run is that command
-			a.SudoRuns += sum.Runs
-			a.SummedRuns += sum.Runs
-		}
-	case statement.GrantEnded:
-		if r.LeavesWork() {
-			a.WorkLeft = lists.AppendNew(a.WorkLeft, row.Hosts[0])
-		}
-	case statement.ResidueFound:
-		if found := r.LeftBehind(); found.Cleared == "" && found.IsUnknown() {
-			a.Unchecked++
-		} else if found.Cleared == "" {
-			a.Residue = append(a.Residue, row.Actor+": "+found.Summary())
-			a.changes = append(a.changes, row.Actor+": "+Neutral(found).Summary()+otherAuthors(found))
-		}
-	case statement.HostEntered:
-		a.Kind = BreakglassKind(r)
-		a.From = row.Happened
-		a.State = BreakglassOpen
-		if a.Kind == ByGap {
-			a.State = ByGap
-			a.EndedAt = a.From
-			a.EndedWhy = strings.Join(r.Items, "; ")
-			return
-		}
-		a.Logins = 1
-		a.Accounts = []statement.Account{r.Account}
-	case statement.HostLeft:
-		a.State = BreakglassLeft
-		a.EndedAt = row.Happened
-		if a.EndedAt < a.From { // the host's clock was set back during the session
-			a.lastUsed = row.At
-		}
-		for _, item := range r.Items {
-			if strings.HasPrefix(item, statement.ItemRecording) {
-				a.SudoRuns++
-			} else {
-				a.recorded.missing++
-			}
-		}
-	}
-}
-
-// addRefusal counts a refusal, unless it is a duplicate. A refused sudo command is often reported twice: first by the
-// agent, and then from sudo's own log, which adds the command line.
-func (a *Access) addRefusal(host statement.HostName, r statement.Report) {
-	isFromSudoLog := strings.HasPrefix(r.Why, "sudo: ")
-	if at, wasRefused := a.refused[host]; wasRefused && isFromSudoLog && max(at-r.At, r.At-at) <= 1 {
-		delete(a.refused, host)
-		return
-	}
-
-	a.Refusals++
-	if strings.HasPrefix(r.Service, "sudo") && !isFromSudoLog {
-		if a.refused == nil {
-			a.refused = map[statement.HostName]statement.Time{}
-		}
-		a.refused[host] = r.At
-	}
-}
-
 // Answer returns the grants and break-glass sessions that match the query, sorted by start time. The Follower must have
 // read the same events that were passed to s.Add.
 func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
@@ -470,7 +387,9 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 			a.markUngranted()
 		}
 		first, last := a.span()
-		if a.Kind == "" || !s.q.Overlaps(first, last) || !s.isOnHost(f, a) {
+		// A scheduled grant that was cancelled in the period, but would have begun after it, was never open in it.
+		isLater := a.Kind == ByGrant && !s.Ungranted && a.firstUsed == 0 && !s.q.Overlaps(a.From, math.MaxInt64)
+		if a.Kind == "" || isLater || !s.q.Overlaps(first, last) || !s.isOnHost(f, a) {
 			continue
 		}
 

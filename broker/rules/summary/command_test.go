@@ -15,7 +15,7 @@ func commandAccess(g broker.Grant, reports ...statement.Report) *Access {
 	for _, r := range reports {
 		r.Service = "sshd"
 		r.At = 100
-		a.addReport(Event{Hosts: []statement.HostName{"db1"}}, r)
+		a.addReport(Question{}, Event{Hosts: []statement.HostName{"db1"}}, r)
 	}
 	return a
 }

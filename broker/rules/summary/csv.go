@@ -67,7 +67,8 @@ func (a *Access) CSV() []string {
 // NotesCSV returns the cells that come after the verdict, so that released columns keep their place.
 func (a *Access) NotesCSV() []string {
 	return asText(a.Drill, text.Printable(Some(a.changes, " | ")), text.Printable(a.Command), timeCell(a.CommandStarted), a.Result(),
-		timeCell(a.RequestedAt), string(a.MFA.Method), strconv.FormatBool(a.MFA.Proven), text.Printable(a.ApprovalsText(timeCell)))
+		timeCell(a.RequestedAt), string(a.MFA.Method), strconv.FormatBool(a.MFA.Proven), text.Printable(a.ApprovalsText(timeCell)),
+		strconv.Itoa(a.Outside))
 }
 
 func timeCell(t statement.Time) string {

@@ -14,8 +14,8 @@ func TestGrantSummaryFlagsUseAfterRevocation(t *testing.T) {
 	} {
 		a := Access{State: string(broker.PhaseRevoked), EndedAt: 100}
 		row := Event{Hosts: []statement.HostName{"db1"}}
-		a.addReport(row, statement.Report{What: statement.SessionOpened, Service: "sshd", At: 90})
-		a.addReport(row, last)
+		a.addReport(Question{}, row, statement.Report{What: statement.SessionOpened, Service: "sshd", At: 90})
+		a.addReport(Question{}, row, last)
 		if a.Done() != want {
 			t.Errorf("got %q, want %q", a.Done(), want)
 		}

@@ -18,7 +18,8 @@ type MFA struct {
 	Method policy.FactorKind `json:"method"`
 	// Proven is true if the user's or the identity provider's signature proves the method. It is false for TOTP,
 	// which only brokers check, and for a message that was not verified.
-	Proven bool `json:"proven"`
+	Proven  bool `json:"proven"`
+	Passkey bool `json:"passkey,omitzero"` // the security key was a passkey
 }
 
 // RequiredMFA returns the MFA of a message that meets a role's requirement for this method.
@@ -35,13 +36,17 @@ var mfaNames = map[policy.FactorKind]string{
 
 // String describes the MFA in a few words.
 func (m MFA) String() string {
+	name := mfaNames[m.Method]
+	if m.Passkey {
+		name = "passkey"
+	}
 	switch {
 	case m.Proven || m.Method == policy.NoFactor:
-		return mfaNames[m.Method]
+		return name
 	case m.Method == policy.TOTP:
 		return "TOTP (checked only by brokers)"
 	}
-	return mfaNames[m.Method] + " (unverified)"
+	return name + " (unverified)"
 }
 
 // Approval is one signed approval of a request.
@@ -100,7 +105,7 @@ func MFAOf(ev event.Event, row Event) MFA {
 
 	switch {
 	case policy.SecurityKey.ShownBy(signer):
-		return RequiredMFA(policy.SecurityKey)
+		return MFA{Method: policy.SecurityKey, Proven: true, Passkey: signer.ByPasskey()}
 	case login != nil && login.SecondFactor:
 		return RequiredMFA(policy.SignInFactor)
 	case required == policy.TOTP && code.Right:

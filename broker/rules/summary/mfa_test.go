@@ -104,7 +104,7 @@ func TestMFAIsProvenOnlyIfAHostWouldAcceptIt(t *testing.T) {
 }
 
 func TestASyncedPasskeyIsNotShownAsASecurityKey(t *testing.T) {
-	for want, flags := range map[string]byte{"security key": 0, "none": signtest.Synced} {
+	for want, flags := range map[string]byte{"passkey": 0, "none": signtest.Synced} {
 		s := newMFAStory(t, policy.Factors{})
 		key := brokertest.Passkey("bob")
 		key.Flags |= flags

@@ -28,7 +28,7 @@ func TestSudoRunRefusedByBothAgentAndSudoCountsOnce(t *testing.T) {
 		var a Access
 		for _, r := range c.refusals {
 			report := statement.Report{What: statement.SessionRefused, Service: "sudo", At: r.at, Why: r.why}
-			a.addReport(Event{Hosts: []statement.HostName{r.host}}, report)
+			a.addReport(Question{}, Event{Hosts: []statement.HostName{r.host}}, report)
 		}
 		if a.Refusals != c.want {
 			t.Errorf("%s: %d refusals, want %d", name, a.Refusals, c.want)

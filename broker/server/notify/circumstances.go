@@ -26,7 +26,8 @@ func (q *queue) withCircumstances(m message) message {
 		m.Command = "" // it may hold a secret, so only a SIEM export gets it
 		m.Input = ""
 	}
-	if m.Kind == summary.KindAlert || m.ByHost() {
+	isEmergency := m.Kind == summary.KindAlert && m.Detail == string(policy.EmergencyGrant)
+	if (m.Kind == summary.KindAlert && !isEmergency) || m.ByHost() {
 		return m
 	}
 	m.passkey = m.Passkey
@@ -39,6 +40,10 @@ func (q *queue) withCircumstances(m message) message {
 		switch e := e.(type) {
 		case *event.RequestFiled:
 			r := summary.Body[statement.Request](e.Proof)
+			if isEmergency {
+				m.Why = r.Reason
+				return m
+			}
 			m.created = r.Created
 			m.expires = r.Expires
 			m.extends = r.Extends

@@ -58,7 +58,8 @@ func (q *queue) fillCritical(since statement.Time) {
 		// saves the position as our delivery progress. A later position would wrongly mark the alerts that this loop
 		// has not queued yet as handled.
 		q.criticalRead = history.Position{Events: a.ID.Event + 1, Alerts: a.ID.N - 1}
-		for _, m := range q.forEachMailbox(q.messages(doc, q.newMessage(a.Summary(), q.criticalRead, deployment))) {
+		about := q.withCircumstances(q.newMessage(a.Summary(), q.criticalRead, deployment))
+		for _, m := range q.forEachMailbox(q.messages(doc, about)) {
 			q.critical = append(q.critical, &critical{message: m})
 		}
 	}

@@ -98,7 +98,7 @@ func TestDigestAndQuietHoursDelayAllButCriticalMessages(t *testing.T) {
 	q.request("at night")
 	q.wantAfter(t, 45*time.Minute, nothing)
 	q.log.Report("db1", statement.Report{What: statement.HostEntered, Service: "sshd"})
-	q.wantAfter(t, 0, "critical: breakglass, db1")
+	q.wantAfter(t, 0, "critical: Break-glass or console login: db1")
 	q.wantAfter(t, 0, "at night")
 	q.request("later")
 	q.wantAfter(t, 9*time.Hour-time.Second, nothing)

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/rules/alert"
 	"pim-ssh/broker/rules/summary"
 	"pim-ssh/broker/statement"
 )
@@ -43,6 +45,9 @@ func (m message) note() note {
 
 	n.lines = append(n.lines, line{"extends: ", m.extends, true}, line{"next: ", m.Next, true},
 		line{"or in your browser: ", m.webCommand, true})
+	if m.Kind == summary.KindAlert {
+		n.lines = append(n.lines, line{"rule: ", m.Detail, true})
+	}
 	if m.passkey != "" {
 		n.lines = append(n.lines, line{"passkey: ", m.passkey, true},
 			line{"if the user did not do this: ", "pim-ssh block " + m.Actor + ` --why "…"`, true})
@@ -92,7 +97,7 @@ func (m message) alertTitle(about string) string {
 	if m.Drill {
 		return fmt.Sprintf("%s: break-glass drill, started on %s", m.Severity, about)
 	}
-	return strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", m.Severity, m.Detail, about), ", ")
+	return strings.TrimSuffix(fmt.Sprintf("%s: %s: %s", m.Severity, alert.Title(policy.AlertRule(m.Detail)), about), ": ")
 }
 
 // outcomeTitle returns the title for a request's outcome, including who decided it.

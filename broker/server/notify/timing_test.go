@@ -183,13 +183,13 @@ func TestFailingNotificationDoesNotDelayACriticalAlert(t *testing.T) {
 	s.beginBreakglass("db1", "e-1")
 	s.want()
 	s.beginBreakglass("web1", "e-1")
-	s.want("critical: breakglass, web1")
+	s.want("critical: Break-glass or console login: web1")
 	if d := s.Deliveries()["a"]; d.Sent != 1 || d.Error == "" {
 		t.Errorf("%+v", d)
 	}
 	s.answers(nil)
 	s.retryNow()
-	s.want("critical: breakglass, db1", "alice requests")
+	s.want("critical: Break-glass or console login: db1", "alice requests")
 	if d := s.Deliveries()["a"]; d.Sent != 3 || d.Error != "" || d.Waiting != 0 || positionOf(d) != s.History.End() {
 		t.Errorf("%+v", d)
 	}
@@ -201,7 +201,7 @@ func TestCriticalAlertBypassesFullQueue(t *testing.T) {
 	s.retries["gone"] = retry{failures: 100}
 	s.file("alice", nil)
 	s.beginBreakglass("web1", "e-1")
-	s.want("critical: breakglass, web1.*next: pim-ssh show e-1@web1")
+	s.want("critical: Break-glass or console login: web1.*next: pim-ssh show e-1@web1")
 	s.elect(nil)
 	s.want("alice requests")
 }
@@ -227,7 +227,7 @@ func TestHangingNotificationDoesNotDelayACriticalAlert(t *testing.T) {
 	s.readLog()
 	for s.sendIfDue(t.Context()) {
 	}
-	if text := <-arrived; !strings.Contains(text, "critical: breakglass, web1") {
+	if text := <-arrived; !strings.Contains(text, "critical: Break-glass or console login: web1") {
 		t.Error(text)
 	}
 	close(end)
@@ -441,9 +441,9 @@ func TestBreakGlassDrillOn600HostsSendsOneNotification(t *testing.T) {
 		case 300:
 			s.beginBreakglass("h5", "e-3", c1, c2)
 			s.beginBreakglass("h77", "e-1", c1, c3)
-			s.want("critical: breakglass, h5", "critical: breakglass, h77")
+			s.want("critical: Break-glass or console login: h5", "critical: Break-glass or console login: h77")
 		case 400:
-			s.want("drill_failed, h400.*no sudo")
+			s.want("Break-glass drill failed: h400.*no sudo")
 		}
 	}
 	s.want()

@@ -73,7 +73,7 @@ func Rows(answer reader.Answer) []reader.Grant {
 // WriteGrantsCSV writes a header, and a row for each grant, break-glass session or console session.
 func WriteGrantsCSV(to io.Writer, answer reader.Answer) error {
 	rows := [][]string{append(summary.AccessCSVHeader(), "verdict", "drill", "changes", "command", "command_started", "command_result",
-		"requested_at", "mfa", "mfa_proven", "approvals")}
+		"requested_at", "mfa", "mfa_proven", "approvals", "uses_outside_period")}
 	for _, a := range Rows(answer) {
 		rows = append(rows, slices.Concat(a.CSV(), []string{string(a.Verdict.State)}, a.NotesCSV()))
 	}

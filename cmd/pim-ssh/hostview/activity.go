@@ -98,7 +98,7 @@ func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 			heading.Weight = term.Decisive
 			heading.Tone = term.Waiting
 		}
-		fields = append(fields, heading, term.Field{Weight: heading.Weight, Lines: a.Shown, Quoted: true, IsShell: a.Result != ""})
+		fields = append(fields, heading, term.Field{Weight: heading.Weight, Lines: a.Shown, Quoted: true, IsShell: a.What == statement.CommandRan})
 	}
 
 	if unknown := summary.UnknownCommands(activity.Reports); unknown != "" {

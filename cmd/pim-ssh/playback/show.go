@@ -178,6 +178,7 @@ func (s *Show) recording(ctx context.Context, a *accesscheck.Access, rec *access
 		return err
 	}
 
+	a.IsPlayed = true
 	result, err := a.Read(rec, stores, s.options.Identities, func(step accesscheck.Step) (err error) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

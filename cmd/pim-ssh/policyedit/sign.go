@@ -267,16 +267,23 @@ func (r Revision) Ref() statement.PolicyRef {
 // proofs returns the earlier revisions followed by this one.
 func (r Revision) proofs() []statement.Proof { return append(r.before.Export(), r.proof) }
 
-// NewWarnings returns the lint warnings that the new policy has and the old policy does not.
+// NewWarnings returns the lint warnings that the new policy has and the old policy does not. Settings with the same
+// warning share a line.
 func NewWarnings(before, after *policy.Document, now statement.Time) (lines []string) {
 	known := map[string]bool{}
 	for _, warning := range lint.Warnings(before, now) {
 		known[warning.Error()] = true
 	}
+	var causes []string
+	settings := map[string][]string{}
 	for _, warning := range lint.Warnings(after, now) {
-		if !known[warning.Error()] {
-			lines = append(lines, warning.Error())
+		if line := warning.Error(); !known[line] {
+			causes = lists.AppendNew(causes, warning.Msg)
+			settings[warning.Msg] = append(settings[warning.Msg], strings.TrimSuffix(line, ": "+warning.Msg))
 		}
+	}
+	for _, cause := range causes {
+		lines = append(lines, strings.Join(settings[cause], ", ")+": "+cause)
 	}
 	return lines
 }

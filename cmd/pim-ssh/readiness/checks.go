@@ -264,14 +264,25 @@ func checkBackups(ctx context.Context, c *cli.Connection) Result {
 	if err != nil {
 		return unchecked(err)
 	}
-	limit := statement.Seconds(doc.Alert(policy.BackupOverdue).Threshold)
-	for _, user := range users {
-		if c.Clock() < user.LastBackup.Add(limit) {
-			return present("a broker reports that the backup job completed a run at %s", c.Instant(user.LastBackup))
-		}
+	cluster, err := c.Read(ctx, (*api.Client).Cluster)
+	if err != nil {
+		return unchecked(err)
 	}
-	return missing("the backup job has not completed a run in the last %s", limit.Text()).
-		runAt("as root on the backup machine", "systemctl start pim-ssh-backup")
+	var last statement.Time
+	for _, user := range users {
+		last = max(last, user.LastBackup)
+	}
+
+	limit := statement.Seconds(doc.Alert(policy.BackupOverdue).Threshold)
+	when := "in the last " + limit.Text()
+	if last < cluster.RestoredAt { // a backup lacks its own run, and its machine may be gone
+		when = "since the restore at " + c.Instant(cluster.RestoredAt)
+	} else if c.Clock() < last.Add(limit) {
+		return present("a broker reports that the backup job completed a run at %s", c.Instant(last))
+	}
+	return missing("the backup job has not completed a run %s", when).
+		runAt("as root on the backup machine", "systemctl start pim-ssh-backup").
+		runAt("or, if that machine is gone", "pim-ssh user add pim-ssh-backup --lost")
 }
 
 func checkNotifications(ctx context.Context, c *cli.Connection) Result {
@@ -299,7 +310,9 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 	for _, name := range names {
 		switch d := all[name]; {
 		case d.Invalid || d.Error != "":
-			return missing("sending to %s fails", name).run("pim-ssh alerts notify status")
+			failing := missing("sending to %s fails", name).run("pim-ssh alerts notify status")
+			failing.isFault = true
+			return failing
 		case d.Sent == 0:
 			return missing("nothing has been delivered to %s yet", name).run("pim-ssh alerts notify test")
 		}

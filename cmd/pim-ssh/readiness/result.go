@@ -29,6 +29,7 @@ type Result struct {
 
 	Title    string `json:"-"`
 	isStatus bool   // it is about how things are now, and not about the setup
+	isFault  bool   // a part of the setup has stopped working
 }
 
 // IsInPlace reports whether the check ran and found nothing missing.
@@ -70,7 +71,7 @@ func PrintResults(c *cli.Connection, results []Result, isWorking bool) {
 	if len(status) > 0 {
 		// A backup job that was never set up is a matter of the setup.
 		isCurrent := func(r Result) bool {
-			return r.Check == "expiry" || r.Check == "fork" || (r.Check == "backups" && c.Policy().HasBackupJob())
+			return r.isFault || r.Check == "expiry" || r.Check == "fork" || (r.Check == "backups" && c.Policy().HasBackupJob())
 		}
 		printStatus(c, append(status, lists.Keep(results, isCurrent)...), isWorking)
 	}

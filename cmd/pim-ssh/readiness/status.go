@@ -93,7 +93,10 @@ func alertsStatus(ctx context.Context, c *cli.Connection) (Result, error) {
 // reviewsStatus also counts the reviews that other users must do, as far as this user may see them.
 func reviewsStatus(ctx context.Context, c *cli.Connection) (Result, error) {
 	grants, errGrants := c.Read(ctx, (*api.Client).Reviews)
-	sessions, _, errSessions := hostview.BreakglassSessions(ctx, c)
+	sessions, invalid, errSessions := hostview.BreakglassSessions(ctx, c)
+	if invalid > 0 {
+		errSessions = errors.New(text.Count(invalid, "break-glass or console session") + " failed verification")
+	}
 	r := present("none that you can see is open")
 	if n := len(grants) + len(sessions); n > 0 {
 		r = missing("%s of emergency access not done", text.Count(n, "review")).run("pim-ssh inbox")
@@ -129,9 +132,13 @@ func printStatus(c *cli.Connection, results []Result, isWorking bool) {
 		line := r.Summary
 		if r.State == isUnchecked {
 			line = "not checked: " + line
-		} else if len(r.Steps) > 0 && r.Check != "fork" { // a fork takes several steps, which follow
+		} else if r.isStatus && len(r.Steps) > 0 { // the other checks' steps follow below
 			line += "; run: " + c.InProfile(r.Steps[0].Command)
 		}
-		c.Term.Result("- %s: %s", r.Title, line)
+		mark := "!"
+		if r.IsInPlace() {
+			mark = "-"
+		}
+		c.Term.Result("%s %s: %s", mark, r.Title, line)
 	}
 }

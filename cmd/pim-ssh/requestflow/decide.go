@@ -233,18 +233,24 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 		return fmt.Sprintf("deny %s to %s?", what, r.Person)
 	}
 
-	duration := cmp.Or(decision.Duration, r.Duration)
+	// Ask about the grant that will result, which earlier approvers may have narrowed.
+	duration := r.Duration
 	hosts := r.Hosts
-	if decision.Hosts != nil {
-		hosts = decision.Hosts
+	isByLabel := len(hosts) == 0
+	for _, d := range append(slices.Clip(r.Decisions), client.Decision{Decision: decision}) {
+		duration = min(duration, cmp.Or(d.Duration, duration))
+		if d.Hosts != nil {
+			hosts = lists.Keep(d.Hosts, func(host statement.HostName) bool { return isByLabel || slices.Contains(hosts, host) })
+			isByLabel = false
+		}
 	}
 
-	where := cli.List(hosts)
+	where := cmp.Or(cli.List(hosts), "no host")
 	if len(hosts) > maxHostsInPrompt {
 		where = fmt.Sprintf("%d hosts", len(hosts))
 	} else if r.Admin != "" {
 		where = cli.Scope(nil, nil)
-	} else if len(hosts) == 0 {
+	} else if isByLabel {
 		where = "every current and future host with " + cli.Scope(nil, r.Labels)
 	}
 	return fmt.Sprintf("approve %s on %s for %s to %s?", what, where, duration.Text(), r.Person)

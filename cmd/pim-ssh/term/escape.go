@@ -84,10 +84,10 @@ func writeEscaped(b *strings.Builder, r rune) {
 	}
 }
 
-var speltOut = text.LazyRegexp(`\\(x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8})`)
+var speltOut = text.LazyRegexp(`(\\+)(x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8}|\pC)`)
 
-// Text is Exact for prose, such as a reason. It doubles only a backslash that would pass for an escaped character.
-func Text(prose string) string { return Exact(speltOut().ReplaceAllString(prose, `\$0`)) }
+// Text is Exact for prose, such as a reason. It doubles only the backslashes that could be mistaken for an escaped character.
+func Text(prose string) string { return Exact(speltOut().ReplaceAllString(prose, `$1$1$2`)) }
 
 // Brief escapes text and truncates it to the given width. Truncated text ends in "…".
 func Brief(text string, columns int) string { return pretty.Snip(Escape(text), columns, "…") }

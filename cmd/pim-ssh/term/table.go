@@ -91,7 +91,7 @@ func (t *Terminal) PrintTable(tab Table) {
 }
 
 func (t *Terminal) fittedCell(cell Cell, columns int, whole bool) string {
-	lines := []string{Brief(t.textOf(cell), columns)}
+	lines := []string{BriefText(t.textOf(cell), columns)}
 	if whole {
 		lines = wrapSudo(t.textOf(cell), columns, `\`, Block)
 	}
@@ -113,7 +113,7 @@ func (t *Terminal) columnWidths(tab Table, rows [][]Cell) []int {
 	widths := make([]int, len(tab.Header))
 	for _, row := range rows {
 		for i, cell := range row {
-			widths[i] = max(widths[i], min(width(Escape(t.textOf(cell))), t.opt.Columns), 1)
+			widths[i] = max(widths[i], min(width(Text(t.textOf(cell))), t.opt.Columns), 1)
 		}
 	}
 

@@ -117,7 +117,7 @@ func (t *Terminal) Bytes(text []byte) {
 }
 
 // escapeMessage escapes the text of messages and prompts. It is like Escape, but does not double backslashes on
-// Windows, so that file paths stay readable. Cards and tables show what other users wrote, so they always use Escape.
+// Windows, so that file paths stay readable.
 func escapeMessage(text string) string {
 	if runtime.GOOS == "windows" {
 		return Exact(text)

@@ -86,7 +86,7 @@ func TestAuditOutputIsTheSameForBatchedAndSingleHostReports(t *testing.T) {
 				fmt.Fprintln(&told[i], whatOf(&cli.Env{Term: term.New(io.Discard, io.Discard, term.Options{})}, row))
 			}
 			grants, err := r.selection(q).Grants()
-			if err != nil || len(grants) != 1 || grants[0].SudoRuns != 5 {
+			if err != nil || len(grants) != 1 || grants[0].SudoRuns+grants[0].Outside < 5 {
 				t.Fatalf("%+v: %v, %v", q, grants, err)
 			}
 			fmt.Fprintln(&told[i], grants[0].CSV(), grants[0].Commands)

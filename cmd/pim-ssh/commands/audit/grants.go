@@ -83,7 +83,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 	flags.Add(cmd)
 	auditlog.AddRequireCompleteFlag(cmd, &requireComplete)
 	last.Add(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "also list requests that were denied or withdrawn, have expired or are pending")
+	cmd.Flags().BoolVar(&all, "all", false, "also list the requests made in the period that were denied or withdrawn, have expired or are pending")
 	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login, sudo or Unix groups; full root, "+
 		"break-glass and console sessions are always listed")
 	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: csv or json if --out "+

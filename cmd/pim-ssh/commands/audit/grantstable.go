@@ -75,7 +75,7 @@ func printGrants(env *cli.Env, found []reader.Grant, all bool) {
 // printOneLineEach says who did what. It leaves out commands, because a part of one can mislead.
 func printOneLineEach(env *cli.Env, found []reader.Grant) {
 	table := term.Table{Header: []string{"ID", "USER", "FROM", "ROLE", "HOSTS", "APPROVERS", "STATE", "REASON", "DONE"},
-		Optional: []string{"REASON", "STATE", "APPROVERS"}}
+		Optional: []string{"REASON", "APPROVERS"}}
 	for _, a := range found {
 		cells := grantCells(env, a.Access)
 		cell := func(header string) term.Cell { return cells[slices.Index(grantsHeader, header)] }
@@ -118,7 +118,7 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 		done += ": " + a.Command
 	}
 	as := term.Cell{Text: cli.List(auditlog.AccountsOf(a))}
-	if slices.Contains(a.Accounts, "root") || slices.Contains(a.SudoAs, "root") {
+	if a.ReachesEveryAccount() {
 		as.Tone = term.Danger
 	}
 

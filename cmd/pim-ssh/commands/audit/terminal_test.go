@@ -55,7 +55,7 @@ func TestVerboseAuditGrantsShowsEveryColumnAtAnyTerminalWidth(t *testing.T) {
 		checkShown(t, out.String(), columns, want...)
 	}
 	env, _ := inBerlin(term.Options{})
-	if as := grantCells(env, grant)[4]; as.Tone != term.Danger {
+	if as := grantCells(env, &summary.Access{ID: "e-1@db1", Kind: summary.ByBreakglass})[4]; as.Tone != term.Danger {
 		t.Errorf("access as root is not marked: %+v", as)
 	}
 }

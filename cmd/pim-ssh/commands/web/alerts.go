@@ -52,7 +52,7 @@ func openAlerts(ctx context.Context, c *cli.Connection) ([]alert.Alert, error) {
 func readAlertRows(ctx context.Context, c *cli.Connection) (rows []alertRow, _ error) {
 	open, err := openAlerts(ctx, c)
 	for _, a := range slices.Backward(open) {
-		rows = append(rows, alertRow{Alert: a, Cause: cmp.Or(alertCauses[a.Rule], string(a.Rule)), Try: alertview.NextStep(c, a),
+		rows = append(rows, alertRow{Alert: a, Cause: alert.Title(a.Rule), Try: alertview.NextStep(c, a),
 			Own: a.NeedsOtherAt(c.Policy(), c.Person(), c.Clock())})
 	}
 	rank := func(a alertRow) int {

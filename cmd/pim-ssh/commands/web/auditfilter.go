@@ -17,6 +17,7 @@ import (
 // grantFilter is the options of pim-ssh audit grants, as they were typed.
 type grantFilter struct {
 	Since, Until, Person, Host, Role, Account string
+	All                                       bool
 
 	Asked summary.Question // the parsed filter, set by the open method
 }
@@ -26,7 +27,7 @@ func (f grantFilter) Period() string { return auditlog.DescribePeriod(f.Asked, t
 
 func grantFilterOf(query url.Values) grantFilter {
 	get := func(name string) string { return strings.TrimSpace(query.Get(name)) }
-	f := grantFilter{get("since"), get("until"), get("person"), get("host"), get("role"), get("account"), summary.Question{}}
+	f := grantFilter{get("since"), get("until"), get("person"), get("host"), get("role"), get("account"), get("all") != "", summary.Question{}}
 	if !query.Has("since") {
 		f.Since = defaultPeriod
 	}
@@ -34,8 +35,24 @@ func grantFilterOf(query url.Values) grantFilter {
 }
 
 func (f grantFilter) query() url.Values {
-	return url.Values{"since": {f.Since}, "until": {f.Until}, "person": {f.Person}, "host": {f.Host}, "role": {f.Role},
+	query := url.Values{"since": {f.Since}, "until": {f.Until}, "person": {f.Person}, "host": {f.Host}, "role": {f.Role},
 		"account": {f.Account}}
+	if f.All {
+		query.Set("all", "on")
+	}
+	return query
+}
+
+// ReportCommand returns the command that writes the report on the filter's period and host.
+func (f grantFilter) ReportCommand() string {
+	command := "pim-ssh audit report --since " + f.Asked.Since.String()
+	if f.Asked.Until != 0 {
+		command += " --until " + f.Asked.Until.String()
+	}
+	if f.Asked.Host != "" {
+		command += " --host " + string(f.Asked.Host)
+	}
+	return command
 }
 
 func (f *grantFilter) open(ctx context.Context, c *cli.Connection) (*reader.Selection, error) {
@@ -47,6 +64,7 @@ func (f *grantFilter) open(ctx context.Context, c *cli.Connection) (*reader.Sele
 		return nil, cli.Usage("root", "account: %v", err)
 	}
 	f.Asked = s.Question
+	s.Ungranted = f.All
 	return s, auditlog.OpenWith(ctx, c, s)
 }
 

@@ -120,7 +120,7 @@ type auditLogRow struct {
 func newAuditLogRow(a reader.Grant) auditLogRow {
 	row := auditLogRow{Grant: a, Short: a.ID, Who: text.Join(a.People(), ", "), Where: summary.Some(a.Where(), ", "),
 		As: strings.Join(auditlog.AccountsOf(a.Access), ", "), ApprovedBy: text.Join(a.Approvers, ", ")}
-	if a.Kind == summary.ByGrant {
+	if a.Kind == summary.ByGrant || a.Kind == summary.Ungranted {
 		row.Short = cli.ShortID(a.ID)
 	}
 	return row

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -153,8 +154,18 @@ func problemOf(err error) *layout.Problem {
 	if refused, is := errors.AsType[*broker.Error](err); is {
 		p.Hint = refused.Hint
 	}
+	if errors.Is(err, client.ErrArgument) {
+		p.Text = fieldsOfFlags.Replace(p.Text)
+		if strings.Contains(p.Hint, "--") { // the user has the form
+			p.Hint = ""
+		}
+	}
 	return p
 }
+
+// fieldsOfFlags rewords the commands' errors for the forms.
+var fieldsOfFlags = strings.NewReplacer("--since", "“Since”", "--until", "“Before”", "--host", "“Host”", "--for", "“Duration”",
+	"--why", "“Reason”", "--ticket", "“Ticket”", "--at", "“Start”")
 
 func statusOf(err error) int {
 	switch kind := broker.KindOf(err); {

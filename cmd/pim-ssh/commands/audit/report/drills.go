@@ -23,6 +23,8 @@ type reviewedDrill struct {
 type session struct {
 	index uint64 // audit log index of the session's first event
 	kind  string
+	// isCarriedOver is set if the session began before the period, and was still open in it.
+	isCarriedOver bool
 }
 
 func (p *period) addUnapproved(id string, one *incident) {
@@ -40,6 +42,15 @@ func (p *period) beginSession(report statement.Report, row summary.Event) {
 	details := lists.Drop(report.Items, func(item string) bool { return strings.HasPrefix(item, statement.ItemCustodian) })
 	p.addUnapproved(row.Entry, &incident{At: row.When(), Who: cmp.Or(custodians, "unknown"), Where: row.Actor,
 		What: summary.Some(append([]string{what + row.Entry}, details...), "; "), session: s})
+}
+
+func (p *period) continueSession(a *summary.Access) {
+	if late := p.incidents[a.ID]; late != nil && late.session.index == a.Events[0] {
+		late.session.isCarriedOver = true
+		return
+	}
+	p.addUnapproved(a.ID, &incident{At: a.From, Who: cmp.Or(text.Join(a.People(), ", "), "unknown"), Where: text.Join(a.Hosts, ", "),
+		What: a.Kind + " session " + a.ID + ", still open in this period", session: &session{a.Events[0], a.Kind, true}})
 }
 
 // separateDrills removes the break-glass sessions that were only drills from the report's lists of incidents. It counts
@@ -61,9 +72,9 @@ func (p *period) separateDrills() {
 				d.Reviewers = lists.AppendNew(d.Reviewers, one.ReviewedBy)
 			}
 		case s == nil || s.kind == summary.ByGap:
-		case p.includes(one.At):
+		case p.includes(one.At) || s.isCarriedOver:
 			p.Sessions++
-			p.unapprovedByDay[p.dayOf(min(one.At, p.end()))]++
+			p.unapprovedByDay[max(0, p.dayOf(min(one.At, p.end())))]++
 		default:
 			p.Outside++
 		}
@@ -72,5 +83,5 @@ func (p *period) separateDrills() {
 	p.Unapproved = slices.DeleteFunc(p.Unapproved, isDrill)
 	slices.SortStableFunc(p.Unapproved, func(a, b *incident) int { return cmp.Compare(a.At, b.At) })
 	p.Reviews = slices.DeleteFunc(p.Reviews, isDrill)
-	p.Accesses = slices.DeleteFunc(p.Accesses, func(a *summary.Access) bool { return p.drills.Of(a.Events[0]) != nil })
+	p.Accesses = slices.DeleteFunc(p.Accesses, func(a *summary.Access) bool { return a.Drill != "" || p.drills.Of(a.Events[0]) != nil })
 }

@@ -20,6 +20,8 @@ type revision struct {
 	Number   uint64         `json:"revision"`
 	SignedBy string         `json:"signed_by"`
 	Changes  []string       `json:"changes"`
+
+	event uint64
 }
 
 // Shown returns the changes for the page. It leaves out the policy's new expiry date, which nearly every revision has.
@@ -39,6 +41,8 @@ func (p *period) noteOversight(ev event.Event, row summary.Event) {
 		p.Revisions = append(p.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
 	case *event.PolicyForked:
 		p.Revisions = append(p.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
+	case *event.EpochBegun:
+		p.noteLostRevisions(e)
 	case *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
 		p.noteBlock(ev, row)
 	case *event.GrantReviewed:
@@ -48,6 +52,16 @@ func (p *period) noteOversight(ev event.Event, row summary.Event) {
 	case *event.AlertsAcknowledged:
 		ids := summary.Body[statement.Acknowledgement](e.Proof).Alerts
 		p.Alerts.Acknowledgements = append(p.Alerts.Acknowledgements, &acknowledgement{row.At, row.Actor, row.Why, ids})
+	}
+}
+
+// noteLostRevisions marks the revisions that the backup lacked. The restore logs them again, with the backup's time.
+func (p *period) noteLostRevisions(e *event.EpochBegun) {
+	backup, isStated := summary.Body[statement.Restore](e.Proof).BackupEnd()
+	for i, r := range p.Revisions {
+		if isStated && r.event >= backup.Events {
+			p.Revisions[i].Changes = slices.Insert(r.Changes, 0, "signed between the backup and the restore of "+date(e.At))
+		}
 	}
 }
 
@@ -74,6 +88,8 @@ func (p *period) addAccess(a *summary.Access) {
 	p.NotFullyRecorded += a.Incomplete
 	if a.Kind == summary.ByGrant {
 		p.countGrant(a)
+	} else if a.From < p.since && a.Logged == 0 && a.Drill == "" {
+		p.continueSession(a)
 	}
 	// A reinstalled host reuses session IDs. To be sure that this is the same session, also compare the index of its
 	// first event in the audit log.
@@ -86,7 +102,7 @@ func (p *period) addAccess(a *summary.Access) {
 // revision's row for the report.
 func (p *period) adopt(e *event.PolicyAdopted) revision {
 	p.Adoptions++
-	r := revision{At: e.At, Number: e.Revision}
+	r := revision{At: e.At, Number: e.Revision, event: e.Index}
 	doc, known := p.chain.At(e.Revision)
 	if !known {
 		r.Changes = []string{"this computer has not verified the revision; run pim-ssh policy log while a broker is reachable"}

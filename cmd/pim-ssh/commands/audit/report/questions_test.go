@@ -206,6 +206,7 @@ func TestBreakGlassSessionOfAnotherMonthIsListedButNotCounted(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(statement.TimeOf(december))
 	log.Report("db1", statement.Report{What: statement.HostEntered, At: log.Now - hour, Service: "login", Session: "e-1"})
+	log.Report("db1", statement.Report{What: statement.HostLeft, At: log.Now - hour + 60, Service: "login", Session: "e-1"})
 
 	_, page := pageOf(t, d, log)
 	wantText(t, page, `id="sessions">0<`, "dated outside it: 1.", "console session e-1@db1", "Still to be reviewed: 1.")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/auditor/reader"
+	"pim-ssh/broker/lib/lists"
 	"pim-ssh/broker/protocol/verdict"
 	"pim-ssh/broker/rules/event"
 	"pim-ssh/broker/rules/summary"
@@ -31,6 +32,7 @@ func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 		if err != nil {
 			return err
 		}
+		events.CountsHost = p.Scope.hasHost
 	}
 
 	progress := env.Term.Progress("reading the audit log", events.Basis().Size)
@@ -64,6 +66,9 @@ func (p *period) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 	auditlog.PrintPeriod(env, events.Covered())
 
 	answer, err := events.Answer(ctx, nil)
+	if err == nil { // p.drills has only those that began in the period
+		err = events.MarkDrills(ctx, lists.Keep(answer.Grants, func(g reader.Grant) bool { return g.From < p.since }))
+	}
 	if err != nil {
 		return err
 	}

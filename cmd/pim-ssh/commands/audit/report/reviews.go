@@ -83,7 +83,7 @@ func (r *accessReviews) add(ev event.Event, row summary.Event) {
 	}
 }
 
-// rolesFrom calls visit for each role in the report's scope, in each revision from the given one to the period's end.
+// rolesFrom calls visit for each role, in each revision from the given one to the period's end.
 // It passes the time during which that revision was in force.
 func (p *period) rolesFrom(first uint64, visit func(*policy.Document, statement.RoleName, interval)) {
 	history := p.AccessReviews.history
@@ -92,10 +92,8 @@ func (p *period) rolesFrom(first uint64, visit func(*policy.Document, statement.
 		if !known {
 			return
 		}
-		for name, role := range doc.Roles {
-			if p.Scope.hasRole(role) {
-				visit(doc, name, interval{history.Adopted[n], min(cmp.Or(history.Adopted[n+1], broker.Never), p.end()+1)})
-			}
+		for name := range doc.Roles {
+			visit(doc, name, interval{history.Adopted[n], min(cmp.Or(history.Adopted[n+1], broker.Never), p.end()+1)})
 		}
 	}
 }
@@ -107,9 +105,11 @@ func (p *period) findRounds(history *summary.Follower) (earlier []summary.Questi
 	r.history = history
 	hasReview := false
 	p.rolesFrom(history.RevisionAt(p.since), func(doc *policy.Document, name statement.RoleName, _ interval) {
-		if doc.Roles[name].Review == nil {
+		switch role := doc.Roles[name]; {
+		case !p.Scope.hasRole(role):
+		case role.Review == nil:
 			r.Without = lists.AppendNew(r.Without, name)
-		} else {
+		default:
 			hasReview = true
 		}
 	})
@@ -134,6 +134,9 @@ func (p *period) findRounds(history *summary.Follower) (earlier []summary.Questi
 			*s = schedule{first: inForce.from, rounds: map[statement.Time]*round{}}
 		}
 		s.revision = doc.Revision
+		if !p.Scope.hasRole(doc.Roles[name]) { // only now, because a role keeps its schedule when it gains a host
+			return
+		}
 		reviewers := doc.Members(review.By)
 		for _, reviewer := range reviewers {
 			earlier = lists.AppendNew(earlier, summary.Question{Person: reviewer})

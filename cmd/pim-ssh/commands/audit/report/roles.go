@@ -167,11 +167,14 @@ func (p *period) countGrant(a *summary.Access) {
 	role.Hours[a.From.Std().Hour()]++
 	u := p.useOf(a.Person, a.Role)
 	u.Grants++
+	u.Ran += a.SudoRuns
+	p.Ran += a.SudoRuns
 	u.Approvers = lists.AppendNew(u.Approvers, a.Approvers...)
 	if a.Command != "" {
 		p.Single++
 	}
-	if a.ReachesEveryAccount() {
+	hasBegun := a.From <= p.end() && (a.EndedAt == 0 || a.EndedAt >= a.From)
+	if a.ReachesEveryAccount() && (hasBegun || a.Logins+a.SudoRuns > 0) {
 		p.WereRoot = lists.AppendNew(p.WereRoot, a.Person)
 		if a.IsUnapproved {
 			p.UnapprovedRoot = lists.AppendNew(p.UnapprovedRoot, a.Person)
@@ -204,7 +207,7 @@ func (p *period) countGrant(a *summary.Access) {
 	}
 }
 
-// countUse counts sudo runs, and notes when each user last opened a session or ran a sudo command.
+// countUse counts sudo runs by program, and notes when each user last opened a session or ran a sudo command.
 func (p *period) countUse(row summary.Event) {
 	runs := 0
 	switch report := row.Report(); {
@@ -224,11 +227,10 @@ func (p *period) countUse(row summary.Event) {
 		return
 	}
 
-	p.Ran += runs
-	if row.Role == "" {
+	if row.Role == "" { // it is in no grant's row
+		p.Ran += runs
 		return
 	}
-	p.useOf(row.Person, row.Role).Ran += runs
 	// Update the time of the user's last activity. Skip a report that only gives a total number of sudo runs, because
 	// its time is later than the runs themselves.
 	if row.Report().What != statement.ReportsSummed {

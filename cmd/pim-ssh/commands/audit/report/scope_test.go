@@ -92,7 +92,7 @@ func TestHostScopedReportIgnoresGapsOutsideItsScope(t *testing.T) {
 		{"db1", "g-lost", verdict.Incomplete, verdict.Incomplete},
 		{"", "", verdict.Incomplete, verdict.Incomplete},
 		{"", "g-lost", verdict.Incomplete, verdict.Incomplete},
-		{"web1", "g-inside", verdict.Incomplete, verdict.Incomplete}, // the report shows that grant's activity on all its hosts
+		{"web1", "g-inside", verdict.Incomplete, verdict.Incomplete}, // a gap there may hide how that grant ended
 		{"web1", "", verdict.Incomplete, verdict.Verified},
 		{"", "g-outside", verdict.Incomplete, verdict.Verified},
 		{"web1", "g-outside", verdict.Failed, verdict.Failed},

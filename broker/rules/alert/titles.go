@@ -1,9 +1,15 @@
-package web
+package alert
 
-import "pim-ssh/broker/policy"
+import (
+	"cmp"
 
-// alertCauses are the headings under which alerts are grouped.
-var alertCauses = map[policy.AlertRule]string{
+	"pim-ssh/broker/policy"
+)
+
+// Title says in a few words what a rule's alerts are about.
+func Title(rule policy.AlertRule) string { return cmp.Or(titles[rule], string(rule)) }
+
+var titles = map[policy.AlertRule]string{
 	policy.NewNetwork:          "Request from a new network",
 	policy.UnusualHour:         "Request at an unusual hour",
 	policy.FirstUse:            "First use of a role",
