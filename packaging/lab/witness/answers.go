@@ -86,6 +86,7 @@ func (a answer) checkRows() {
 			a.fail("a verified answer ignores a filter", "%s\n%s", row.ID, a.text)
 		}
 		a.checkCommand(row)
+		a.checkCounts(row)
 	}
 
 	for _, u := range a.required(a.q) {
@@ -93,6 +94,25 @@ func (a answer) checkRows() {
 		if !a.findUse(u) {
 			a.failMissing(u)
 		}
+	}
+}
+
+// checkCounts checks that a grant's row counts no more than its holder tried in the question's period, on its hosts.
+func (a answer) checkCounts(row jsonLine) {
+	i := slices.IndexFunc(a.grants, func(g *grant) bool { return g.id == row.ID })
+	if i < 0 {
+		return
+	}
+	most := func(attempts []use) (n int) {
+		for _, u := range attempts {
+			if u.users[0] == a.grants[i].user && a.q.hasHost(u.host) && a.q.overlaps(u.at.widened(time.Second)) {
+				n++
+			}
+		}
+		return n
+	}
+	if row.Logins > most(a.loginAttempts) || row.SudoRuns > most(a.sudoAttempts) {
+		a.fail("a row counts uses from another period or host", "%s\n%s", row.ID, a.text)
 	}
 }
 
@@ -126,6 +146,9 @@ func (a answer) findUse(u *use) bool {
 // hasCommand reports whether the row lists the sudo run u. It fails the test if the run's details there are wrong.
 func (a answer) hasCommand(row jsonLine, u *use) bool {
 	for _, c := range row.Commands {
+		if u.isSu && strings.HasSuffix(c.Command, "su - "+u.account) && c.Host == u.host.name && a.isAllowed(u, row) {
+			return true
+		}
 		if !strings.Contains(c.Command, u.marker) {
 			continue
 		}
@@ -182,7 +205,7 @@ func (a answer) checkIDs() {
 func (a answer) checkEvidence(messages string) {
 	a.checkIDs()
 	for _, u := range a.required(a.q) {
-		if (u.kind == bySudo || u.kind == byCommand) && !strings.Contains(messages, u.marker) {
+		if (u.kind == bySudo || u.kind == byCommand) && !u.isSu && !strings.Contains(messages, u.marker) {
 			a.failMissing(u)
 		}
 	}

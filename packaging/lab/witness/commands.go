@@ -11,11 +11,16 @@ import (
 // in to the role's account, but gives none of the role's sudo rights.
 func (d *driver) runCommand(h *host) {
 	const length = 40 * time.Second
-	r := pick(d, slices.DeleteFunc(slices.Clone(roles), func(r role) bool { return r.login == "" })...)
+	r := pick(d, slices.DeleteFunc(slices.Clone(roles), func(r role) bool { return r.login == "" || r.isEmergency })...)
 	u := use{host: h, users: []string{pick(d, "alice", "alice", pick(d, leavers...))}, marker: d.newName("mark"), status: pick(d, 0, 0, 3)}
 	g := &grant{name: r.name, login: r.login, user: u.users[0], hosts: []string{h.name},
-		command: fmt.Sprintf("echo %s; exit %d", u.marker, u.status)}
+		command: fmt.Sprintf(`echo %s; : a\b; cat; exit %d`, u.marker, u.status)}
 	run := fmt.Sprintf("run %s@%s --role %s --for %s --why %s", g.login, h.name, g.name, length, d.newName("task"))
+	if d.happens(50) && strings.Contains(d.pim(g.user, "run --help").Out, "--input") { // -witness.source may be older
+		g.input = "input for " + u.marker + "\n"
+		d.Put(d.t, "desk", "/tmp/"+u.marker, 0o644, []byte(g.input))
+		run += " --input /tmp/" + u.marker
+	}
 
 	g.window.since = time.Now()
 	request := find(`approve r-([a-z2-7]+)`, d.act(g.user, "%s --no-wait -- %s", run, g.command).Err)
@@ -29,12 +34,16 @@ func (d *driver) runCommand(h *host) {
 	u.at.since = time.Now()
 	got := d.act(g.user, "%s --timeout 10s -- %s", run, g.command)
 	u.at.until = time.Now()
+	d.loginAttempts = append(d.loginAttempts, u)
 	if !strings.Contains(got.Out, u.marker) {
 		return
 	}
 	g.isEnded = true
 	if got.Code != u.status {
 		d.fail("run does not pass on the exit status", "%s: %d\n%s", g.command, got.Code, got.Err)
+	}
+	if got.Out != u.marker+"\n"+g.input {
+		d.fail("a command gets the wrong input", "%s: want %q, got %q", g.command, g.input, got.Out)
 	}
 	accepted := d.awaitLogLine(&u, "sshd", "Accepted publickey for "+g.login)
 	u.account = find(` for (\S+) from `, accepted)
@@ -51,8 +60,8 @@ func (a answer) checkCommand(row jsonLine) {
 	}
 	g := a.grants[i]
 	switch {
-	case row.Command != g.command:
-		a.fail("a row has the wrong command", "want %q for %s\n%s", g.command, row.ID, a.text)
+	case row.Command != g.command || row.Input != g.input:
+		a.fail("a row has the wrong command or input", "want %q and %q for %s\n%s", g.command, g.input, row.ID, a.text)
 	case g.command == "":
 	case row.SudoRuns > 0 || len(row.Commands) > 0:
 		a.fail("a command is shown as a sudo run", "%s\n%s", row.ID, a.text)

@@ -79,7 +79,7 @@ func TestRandomAuditTestCoversOrExemptsEveryRoleSetting(t *testing.T) {
 
 	wantCovered(t, fields, func(field string) bool { return strings.Contains(string(file), "\n    "+field+":") }, map[string]string{
 		"it only decides who gets a grant, and when": "default dated active and fallback factors reason_least approver_reason " +
-			"ticket budget emergency plain_key hours networks hook review trusts sign_in passkeys commands_only",
+			"ticket budget hours networks hook review trusts sign_in passkeys commands_only",
 		"it only ends a grant sooner":                        "offline on_finding on_alert",
 		"it gives nothing on a host":                         "admin description expect_changes root_equivalent",
 		"sshd logs it as a login with a grant's certificate": "permit own_account",

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"pim-ssh/packaging/test/wait"
 )
 
 // role describes what one of the roles in policy.yaml allows.
@@ -13,6 +15,9 @@ type role struct {
 	sudoAs   string // the account that the holder may sudo to; with root, any account and group
 	sudoFrom string // the account from which sudo is allowed, if it is not the holder's own
 	group    string
+
+	suTo        string // the account that the holder may become with sudo su -
+	isEmergency bool
 }
 
 var roles = []role{
@@ -22,6 +27,8 @@ var roles = []role{
 	{name: "recorded", login: "root", sudoAs: "root"},
 	{name: "deploy", login: "deploy", sudoAs: "postgres", sudoFrom: "deploy"},
 	{name: "logs", group: "adm"},
+	{name: "su", suTo: "postgres"},
+	{name: "fire", login: "root", isEmergency: true},
 }
 
 // leavers are the users whom the driver may block or remove. It never does that to alice.
@@ -35,6 +42,7 @@ type grant struct {
 	window   period   // from just before the request until the latest possible expiry
 	isEnded  bool     // it was cancelled or revoked, though a disconnected host may not know that
 	command  string   // set if the grant allows only this command
+	input    string   // that command's standard input
 }
 
 // work lists the ordinary actions from which each round picks its steps, each with its probability in percent.
@@ -42,7 +50,8 @@ var work = []step{
 	{5, (*driver).request},
 	{44, (*driver).useGrant},
 	{8, (*driver).runCommand},
-	{24, (*driver).breakGlass},
+	{21, (*driver).breakGlass},
+	{3, (*driver).endInExtension},
 	{4, (*driver).extend},
 	{5, (*driver).endEarly},
 	{5, (*driver).changeLeaver},
@@ -51,7 +60,7 @@ var work = []step{
 
 // request obtains a grant for a random role and user, on h or sometimes on several hosts.
 func (d *driver) request(h *host) {
-	r := pick(d, roles[0], roles[1], pick(d, roles[2:]...))
+	r := pick(d, roles[0], roles[1], pick(d, roles[2:]...), pick(d, roles[2:]...))
 	g := &grant{role: r, user: pick(d, "alice", "alice", "alice", pick(d, leavers...)), hosts: []string{h.name}}
 	target := "@" + h.name
 	switch {
@@ -70,7 +79,7 @@ func (d *driver) request(h *host) {
 func (d *driver) obtain(g *grant, command string, length time.Duration, start time.Time) {
 	g.window.since = time.Now()
 	r := &request{role: g.role, user: g.user}
-	if !d.file(r, command+" --for "+length.String()) || !d.approve(r) {
+	if !d.file(r, command+" --for "+length.String()) || (!g.isEmergency && !d.approve(r)) {
 		return
 	}
 
@@ -98,6 +107,29 @@ func (d *driver) extend(h *host) {
 	if g := d.grantOn(h); g != nil {
 		d.obtain(&grant{role: g.role, user: g.user, hosts: g.hosts}, "extend "+g.id, 20*time.Second, d.lastExpiry())
 	}
+}
+
+// endInExtension keeps a recorded session open until its grant has expired, and then ends the grant's extension.
+func (d *driver) endInExtension(h *host) {
+	first := &grant{role: roles[3], user: "alice", hosts: []string{h.name}}
+	if d.obtain(first, "request recorded@"+h.name, 15*time.Second, time.Time{}); first.id == "" {
+		return
+	}
+	u := use{host: h, users: []string{first.user}, marker: d.newName("mark")}
+	u.at.since = time.Now()
+	session := d.Begin(d.t, first.user, ssh("root@"+h.name, "id; sleep 40")...)
+	defer session.End()
+	wait.Poll(waitLimit, func() bool { return session.Ended() || strings.Contains(session.Output(), "uid=") })
+	u.at.until = time.Now()
+	if d.noteLogin(&u, "root", session.Output()) {
+		extension := &grant{role: first.role, user: first.user, hosts: first.hosts}
+		if d.obtain(extension, "extend "+first.id, 20*time.Second, d.lastExpiry()); extension.id != "" {
+			time.Sleep(time.Until(first.window.until))
+			d.end(extension)
+			d.counts["sessions ended in an extension"]++
+		}
+	}
+	session.Wait(d.t, waitLimit)
 }
 
 func (d *driver) lastExpiry() (last time.Time) {
@@ -149,8 +181,11 @@ func (g *grant) allows(u *use) bool {
 	}
 	switch u.kind {
 	case bySudo:
+		if u.isSu && g.suTo != "" {
+			return true
+		}
 		isCaller := u.caller == g.sudoFrom || (u.caller == g.user && g.sudoFrom == "")
-		return isCaller && (g.sudoAs == "root" || (g.sudoAs == u.account && u.group == ""))
+		return isCaller && (g.sudoAs == "root" || (g.sudoAs == u.account && u.group == "" && !u.isSu))
 	case byGroup:
 		return g.group == u.group
 	}

@@ -64,6 +64,22 @@ roles:
     eligible: [engineers]
     approvals: {count: 1, from: [bob, carol]}
     longest: 1h
+  su:
+    hosts: any
+    sudo: [{as: root, commands: [/usr/bin/su - postgres]}]
+    by_label: true
+    eligible: [engineers]
+    approvals: {count: 1, from: [bob, carol]}
+    longest: 1h
+  fire:
+    hosts: any
+    accounts: [root]
+    emergency: true
+    plain_key: true
+    by_label: true
+    eligible: [engineers]
+    approvals: {count: 1, from: [bob, carol]}
+    longest: 1h
   slow:
     hosts: any
     accounts: [deploy]

@@ -41,6 +41,11 @@ func (q question) flags() string {
 	return flags
 }
 
+// hasHost reports whether q may be about h.
+func (q question) hasHost(h *host) bool {
+	return cmp.Or(q.host, h.name) == h.name && (q.tier == "" || slices.Contains(h.tiers, q.tier))
+}
+
 // randomQuestion returns a question about the time around one of the last `recent` uses. Most of its filters match that
 // use, because a narrow question is the most likely to get a verified answer.
 func (d *driver) randomQuestion(recent int) (q question) {
@@ -86,7 +91,7 @@ type jsonLine struct {
 	Logins                 int
 	Commands               []struct{ Host, Account, Command string }
 	SudoRuns               int `json:"sudo_runs"`
-	Command                string
+	Command, Input         string
 	CommandStarted         time.Time `json:"command_started"`
 	ExitStatus             *int      `json:"exit_status"`
 	Reason, Ticket, State  string

@@ -1,8 +1,6 @@
 package witness
 
 import (
-	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,20 +48,7 @@ func (d *driver) askReport() {
 	}
 
 	if verdict.State == "verified" {
-		a := answer{driver: d, q: q, text: "the report"}
-		for _, id := range regexp.MustCompile(`g-[a-z2-7]{26}|e-\d+@\w+`).FindAllString(find(`(?s)id="each-grant"(.*)`, page), -1) {
-			a.rows = append(a.rows, jsonLine{ID: id})
-		}
-		a.checkIDs()
-		runs := slices.DeleteFunc(d.required(q), func(u *use) bool { return u.kind != bySudo })
-		if figure(`id="sudo-runs">(\d+)`) < len(runs) {
-			d.fail("the report counts too few sudo runs", "want %d\n%s", len(runs), firstPage)
-		}
-		for _, u := range d.required(q) {
-			if u.kind == byCommand && !strings.Contains(page, u.marker) {
-				a.failMissing(u)
-			}
-		}
+		d.checkReport(q, page)
 	}
 	d.checkCutOff(find(` cut off: (.*)`, firstPage))
 }
@@ -102,6 +87,7 @@ func (d *driver) askNarrowReport() {
 	}
 	if result.Verdict.State == "verified" {
 		a.checkIDs()
+		d.checkReport(q, string(d.Get(d.t, "desk", "/home/frank/narrow.html")))
 	}
 }
 
@@ -113,7 +99,7 @@ func (d *driver) mayBeInReport(q question, id string) bool {
 		covered = d.grants[i]
 	}
 	isInScope := func(h *host) bool {
-		return slices.Contains(covered.hosts, h.name) && cmp.Or(q.host, h.name) == h.name && (q.tier == "" || slices.Contains(h.tiers, q.tier))
+		return slices.Contains(covered.hosts, h.name) && q.hasHost(h)
 	}
 	// A host that had a fault may report the end of a session long after its grant has ended.
 	isFaulty := func(h *host) bool { return slices.Contains(covered.hosts, h.name) && len(h.faults) > 0 }

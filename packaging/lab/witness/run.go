@@ -45,6 +45,8 @@ type driver struct {
 	backup   string
 	restores []time.Time
 
+	loginAttempts, sudoAttempts []use // whether or not they succeeded; no row may count more
+
 	lastVisit  time.Time // when visitEveryHost started, at the end of the previous round
 	isRepaired bool      // the current round's faults have been undone
 }
@@ -71,9 +73,9 @@ func Play(t *testing.T, lab *labtest.Lab, seed uint64, steps []string) Counts {
 	d.setUp()
 	for _, name := range steps {
 		run := map[string]func(*host){"use": d.useGrant, "command": d.runCommand, "breakglass": d.breakGlass,
-			"request": d.requestWithoutGrant}[name]
+			"request": d.requestWithoutGrant, "extension": d.endInExtension}[name]
 		if run == nil {
-			t.Fatalf("unknown step %q: expected use, command, breakglass or request", name)
+			t.Fatalf("unknown step %q: expected use, command, breakglass, request or extension", name)
 		}
 		run(d.hosts[slices.Index(Hosts, "web1")])
 	}
@@ -141,6 +143,7 @@ func (d *driver) askAboutRequestsAndReports() {
 	}
 	for range reportsPerRound {
 		d.askNarrowReport()
+		d.askWebPage()
 	}
 	d.askReport()
 }

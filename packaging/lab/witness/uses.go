@@ -36,6 +36,7 @@ type use struct {
 	certificate            string // the ID of the grant in the certificate that sshd logged
 	marker                 string // a unique word in the command, by which the driver finds it again
 	status                 int    // the exit status of an approved command
+	isSu                   bool   // sudo ran su, and the account is from su's log
 }
 
 func (u *use) String() string {
@@ -48,6 +49,8 @@ func (u *use) String() string {
 func ssh(args ...string) []string {
 	return append([]string{"bash", "-o", "pipefail", "-c", `ssh -o BatchMode=yes -o ConnectTimeout=30 "$@" 2>&1 | cat`, "-"}, args...)
 }
+
+const suPrefix = "sudo -n su - "
 
 // useGrant logs in to the host, and perhaps runs sudo, under one of its grants. Sometimes it tries sudo options that
 // the grant does not allow.
@@ -67,6 +70,8 @@ func (d *driver) useGrant(h *host) {
 		anyOptions = `-u odd\$`
 	}
 	switch {
+	case g.suTo != "":
+		sudo = suPrefix + g.suTo
 	case g.sudoAs != "" && (g.login == "" || d.happens(65)):
 		account = cmp.Or(g.sudoFrom, g.user)
 		sudo = "sudo -n " + pick(d, "-u "+g.sudoAs, "-iu "+g.sudoAs, anyOptions)
@@ -83,26 +88,31 @@ func (d *driver) useGrant(h *host) {
 // succeeded.
 func (d *driver) logIn(h *host, user, account, sudo string) bool {
 	u := use{host: h, users: []string{user}, marker: d.newName("mark")}
+	command := sudo + " echo " + u.marker
+	if strings.HasPrefix(sudo, suPrefix) {
+		command = "echo echo " + u.marker + " | " + sudo
+	}
 	u.at.since = time.Now()
-	got := d.As(d.t, user, ssh(account+"@"+h.name, "id; "+sudo+" echo "+u.marker)...)
+	got := d.As(d.t, user, ssh(account+"@"+h.name, "id; "+command)...)
 	u.at.until = time.Now()
-	d.logf("%s: ssh %s@%s %s echo %s: exit code %d", user, account, h.name, sudo, u.marker, got.Code)
-	if !strings.Contains(got.Out, "uid=") {
+	d.logf("%s: ssh %s@%s %s: exit code %d", user, account, h.name, command, got.Code)
+	if sudo != "" {
+		d.sudoAttempts = append(d.sudoAttempts, u)
+	}
+	if !d.noteLogin(&u, account, got.Out) {
 		return false
 	}
 
-	accepted := d.awaitLogLine(&u, "sshd", "Accepted publickey for "+account)
-	u.account = find(` for (\S+) from `, accepted)
-	u.certificate = find(` ID \S*(g-[a-z2-7]{26})`, accepted)
-	u.group = find(`\((adm)\)`, got.Out)
-	if u.certificate != "" {
-		d.recordUse(u, byLogin)
-	} else if u.group != "" {
-		d.recordUse(u, byGroup)
-	}
-
 	// sudo logs a run before PAM can refuse it, so only the output shows that it really ran.
-	if sudo != "" && strings.Contains(got.Out, "\n"+u.marker) {
+	switch {
+	case sudo == "" || !strings.Contains(got.Out, "\n"+u.marker):
+	case strings.HasPrefix(sudo, suPrefix):
+		u.isSu = true
+		u.caller = account
+		u.account = find(`\(to (\w+)\)`, d.awaitLogLine(&u, "su", "(to "))
+		u.group = ""
+		d.recordUse(u, bySudo)
+	default:
 		ran := d.awaitLogLine(&u, "sudo", u.marker)
 		u.caller = find(`(?:"submituser":"|^ *)(\w+)`, ran)
 		u.account = find(`(?:"runuser":"|; USER=)([^" ]+)`, ran)
@@ -112,6 +122,25 @@ func (d *driver) logIn(h *host, user, account, sudo string) bool {
 		} else {
 			d.recordUse(u, bySudo)
 		}
+	}
+	return true
+}
+
+// noteLogin records an attempt to log in that ran id and printed output. It reports whether the login succeeded.
+func (d *driver) noteLogin(u *use, account, output string) bool {
+	d.loginAttempts = append(d.loginAttempts, *u)
+	if !strings.Contains(output, "uid=") {
+		return false
+	}
+
+	accepted := d.awaitLogLine(u, "sshd", "Accepted publickey for "+account)
+	u.account = find(` for (\S+) from `, accepted)
+	u.certificate = find(` ID \S*(g-[a-z2-7]{26})`, accepted)
+	u.group = find(`\((adm)\)`, output)
+	if u.certificate != "" {
+		d.recordUse(*u, byLogin)
+	} else if u.group != "" {
+		d.recordUse(*u, byGroup)
 	}
 	return true
 }
