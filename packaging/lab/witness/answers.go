@@ -14,6 +14,14 @@ const (
 	clockTolerance = 2 * time.Minute
 )
 
+// datingDelay is how much later than sudo the agent may date a run.
+const datingDelay = 2 * time.Second
+
+// mayBeDatedLater reports whether u is a sudo run so near q's end that its row may count it as outside the period.
+func (q question) mayBeDatedLater(u *use) bool {
+	return u.kind == bySudo && u.at.until.Add(datingDelay).After(q.until)
+}
+
 // mayBeHidden reports whether SECURITY.md allows a verified answer to q to omit u, even though u is in its period.
 func (d *driver) mayBeHidden(q question, u *use) bool {
 	isJustBefore := func(at time.Time) bool { return period{u.at.since, u.at.until.Add(reportingTime)}.has(at) }
@@ -105,7 +113,7 @@ func (a answer) checkCounts(row jsonLine) {
 	}
 	most := func(attempts []use) (n int) {
 		for _, u := range attempts {
-			if u.users[0] == a.grants[i].user && a.q.hasHost(u.host) && a.q.overlaps(u.at.widened(time.Second)) {
+			if u.users[0] == a.grants[i].user && a.q.hasHost(u.host) && a.q.overlaps(u.at.widened(datingDelay)) {
 				n++
 			}
 		}
@@ -122,7 +130,7 @@ func (a answer) findUse(u *use) bool {
 	for i, row := range a.rows {
 		switch u.kind {
 		case bySudo:
-			if a.hasCommand(row, u) {
+			if a.hasCommand(row, u) || (row.Outside > 0 && a.q.mayBeDatedLater(u) && a.isAllowed(u, row)) {
 				return true
 			}
 		case byCommand:

@@ -46,7 +46,7 @@ func (a answer) checkTable(what string) {
 		}
 	}
 	for _, u := range a.required(a.q) {
-		if u.kind == bySudo {
+		if u.kind == bySudo && !a.q.mayBeDatedLater(u) {
 			runs--
 		}
 		if runs < 0 || (u.kind == byLogin && !a.findUse(u)) {
@@ -79,14 +79,14 @@ func (d *driver) checkReport(q question, page string) {
 		}
 	}
 	for _, u := range d.required(q) {
-		if u.kind == bySudo {
+		if u.kind == bySudo && !q.mayBeDatedLater(u) {
 			least["sudo-runs"]++
 		} else if u.kind == byBreakglass && u.skew == 0 {
 			least["sessions"]++
 		}
 	}
 	for _, u := range d.sudoAttempts {
-		if q.hasHost(u.host) && q.overlaps(u.at.widened(time.Second)) {
+		if q.hasHost(u.host) && q.overlaps(u.at.widened(datingDelay)) {
 			most["sudo-runs"]++
 		}
 	}

@@ -91,6 +91,7 @@ type jsonLine struct {
 	Logins                 int
 	Commands               []struct{ Host, Account, Command string }
 	SudoRuns               int `json:"sudo_runs"`
+	Outside                int `json:"uses_outside_period"`
 	Command, Input         string
 	CommandStarted         time.Time `json:"command_started"`
 	ExitStatus             *int      `json:"exit_status"`
