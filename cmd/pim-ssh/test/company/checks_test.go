@@ -131,6 +131,8 @@ func (c *company) followDoctor() {
 		for _, r := range decodeLines[readiness.Result](c, operator.do("doctor --json")) {
 			// The simulation has no sshd for a drill, and its users keep their Ed25519 keys.
 			isIntended := (r.Check == "threshold" && c.threshold == 1) || r.Check == "drill" || r.Check == "key-types"
+			// These are about the moment, and the steps that cause them have their own checks.
+			isIntended = isIntended || slices.Contains([]string{"cluster", "hosts", "alerts", "reviews", "inbox"}, r.Check)
 			if r.Check == "fork" && strings.HasPrefix(r.Summary, "no contact with") {
 				if len(c.onlineHosts()) == len(c.hosts) {
 					return fmt.Errorf("every host is on, but doctor says: %s", r.Summary)

@@ -173,6 +173,7 @@ type auditLine struct {
 	ID, Person, Role string
 	Approvers        []string
 	Logins           int
+	Outside          int `json:"uses_outside_period"`
 	SudoRuns         int `json:"sudo_runs"`
 	Command          string
 	ExitStatus       *int `json:"exit_status"`
@@ -273,7 +274,7 @@ func (c *company) askGrants(q auditQuestion) {
 				a = &realAccess{user: policy.BackupJob, role: policy.BackupJob}
 			}
 			logins := countFunc(a.logins, func(host string) bool { return q.host == "" || host == q.host })
-			if row.Person != a.user || row.Role != a.role || strings.Join(row.Approvers, ",") != a.approver || row.Logins != logins {
+			if row.Person != a.user || row.Role != a.role || strings.Join(row.Approvers, ",") != a.approver || row.Logins+row.Outside != logins {
 				return fmt.Errorf("its row differs from %v", a)
 			}
 			if row.Command != a.command || !reflect.DeepEqual(row.ExitStatus, a.exitStatus) || row.SudoRuns > 0 {

@@ -54,8 +54,8 @@ func (c *company) compareReport(q auditQuestion, page string) error {
 			approved = append(approved, a)
 		}
 	}
-	must := func(a *realAccess) bool { return !a.isUncertain && q.contains(a.granted.widened(rounding)) }
-	may := func(a *realAccess) bool { return q.overlaps(a.granted.widened(rounding)) }
+	must := q.mustMatch
+	may := c.withExtensions(q)
 	commands := 0
 	if strings.Contains(page, `id="single-commands"`) {
 		commands = named("single-commands")
@@ -64,7 +64,7 @@ func (c *company) compareReport(q auditQuestion, page string) error {
 	_, rows, _ := strings.Cut(page, `id="each-grant"`)
 	ids := slices.Compact(slices.Sorted(slices.Values(reportedID.FindAllString(rows, -1))))
 	return errors.Join(
-		c.compareIDs(ids, q.mustMatch, c.withExtensions(q)),
+		c.compareIDs(ids, must, may),
 		compareCount("grants", named("grants"), grants, must, may),
 		compareCount("approved grants", named("approved"), approved, must, may),
 		compareCount("grants for one command", commands, slices.DeleteFunc(slices.Clone(grants), isShell), must, may),
