@@ -30,7 +30,7 @@ func FindTimedOut(ctx context.Context, c *cli.Connection, isSame func(client.Req
 		if isCurrent && c.Owns(r) && c.CanCertify(r) && isSame(r) {
 			return &r
 		}
-		if !isCurrent && broker.KindOf(err) != broker.Unavailable {
+		if !isCurrent && (err == nil || broker.KindOf(err) == broker.Missing) { // another call may need the file
 			ForgetTimeout(c, broker.RequestID(file.Name()))
 		}
 	}
@@ -42,6 +42,12 @@ func RememberTimeout(c *cli.Connection, r client.Request) {
 	if err := cli.WriteFile(filepath.Join(timedOutDir(c), string(r.ID())), nil, 0o600); err != nil {
 		c.Term.Warn("repeating this command may make a second request: %s", err)
 	}
+}
+
+// HasTimedOut reports whether RememberTimeout has noted the request.
+func HasTimedOut(c *cli.Connection, id broker.RequestID) bool {
+	_, err := os.Stat(filepath.Join(timedOutDir(c), string(id)))
+	return err == nil
 }
 
 // ForgetTimeout undoes RememberTimeout, if that was called for the request.

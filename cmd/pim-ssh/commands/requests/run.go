@@ -198,7 +198,8 @@ func (r *commandRun) request(ctx context.Context, role statement.RoleName) error
 		if err == nil && isSame(same) && c.Owns(same) && c.CanCertify(same) && requestview.IsOpen(same, c.Clock()) {
 			c.Term.Info("resuming %s", requestflow.CurrentID(same))
 			r.filed = same
-			r.mayHaveRun = same.Grant != nil // its call was killed, or runs on another computer
+			// Unless it is noted here, its call was killed, or runs on another computer.
+			r.mayHaveRun = same.Grant != nil && !requestflow.HasTimedOut(c, same.ID())
 			return nil
 		}
 	}
